@@ -84,10 +84,10 @@ export class FeatureRunner {
     this.#isDemanded = true;
     await this.follow();
     if (this.running !== undefined) return this.running;
-    const said = this.#isClosed ? "the agent is stopping" : "the feature has not started";
+    const reason = this.#isClosed ? "the agent is stopping" : "the feature has not started";
     throw new NetError("unavailable", {
       tried: `use feature ${this.#feature.name}`,
-      said,
+      reason,
       remedy: "check `dcos-net status`",
     });
   }
@@ -226,9 +226,9 @@ export class FeatureRunner {
   async #awaitStop(work: () => Promise<void>): Promise<void> {
     const { clock, log } = this.#context;
     const { name } = this.#feature;
-    const said = `timed out after ${STOP_TIMEOUT_MS / 1000} s`;
+    const reason = `timed out after ${STOP_TIMEOUT_MS / 1000} s`;
     await withTimeLimit(STOP_TIMEOUT_MS, work(), clock, () =>
-      Promise.reject(new NetError("timeout", { tried: `stop feature ${name}`, said })),
+      Promise.reject(new NetError("timeout", { tried: `stop feature ${name}`, reason })),
     ).catch((error: unknown) => log.error("feature failed to stop", { feature: name, problem: messageOf(error) }));
   }
 }

@@ -69,7 +69,7 @@ function lockRunDir(files: Files, runDir: string, purpose: LockErrorContext): Fi
       holder === ""
         ? "another agent is starting in this run directory"
         : `an agent is already running as process ${holder}`;
-    throw new NetError("conflict", { ...purpose, said: reason, cause: error });
+    throw new NetError("conflict", { ...purpose, reason, cause: error });
   }
 }
 

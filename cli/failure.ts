@@ -23,7 +23,7 @@ export function toErrorJson(error: unknown, args: readonly string[]): object {
   }
   const netError = asNetError(error);
   if (netError === undefined) return { error: { code: "internal", tried: "run the command", said: stackOf(error) } };
-  const { code, tried, said: reason, remedy, errno } = netError;
+  const { code, tried, reason, remedy, errno } = netError;
   return { error: { code, tried, said: reason, remedy, errno } };
 }
 
@@ -33,14 +33,14 @@ function asNetError(error: unknown): NetError | undefined {
   if (netError === undefined || netError.remedy !== undefined) return netError;
   const remedy = suggestRemedy(netError);
   if (remedy === undefined) return netError;
-  const { code, tried, said: reason = "permission denied", errno } = netError;
-  return new NetError(code, { tried, said: reason, remedy, ...(errno !== undefined && { errno }) });
+  const { code, tried, reason = "permission denied", errno } = netError;
+  return new NetError(code, { tried, reason, remedy, ...(errno !== undefined && { errno }) });
 }
 
 function suggestRemedy(error: NetError): string | undefined {
   if (isDenied(error))
     return process.getuid?.() === 0 ? "check whether a container or a security module restricts root" : SUDO;
-  return error.said !== undefined && isStorageError(error)
+  return error.reason !== undefined && isStorageError(error)
     ? "free some space, or make the file system writable"
     : undefined;
 }
@@ -69,7 +69,7 @@ function convertSystemError(error: unknown): NetError | undefined {
   const remedy = REMEDIES[errno];
   return new NetError(errno === "EACCES" || errno === "EPERM" ? "permission" : "io", {
     tried: `${error.syscall}${path}`,
-    said: `${reason} (${errno})`,
+    reason: `${reason} (${errno})`,
     ...(remedy !== undefined && { remedy }),
     errno,
     cause: error,

@@ -26,7 +26,7 @@ export async function followProgress(
     if (pending === undefined) return report;
     if (performance.now() > deadline) {
       const remedy = "run `dcos-net status` to find the cause; the agents continue in the background";
-      throw new NetError("timeout", { tried, said: `still ${pending}`, remedy });
+      throw new NetError("timeout", { tried, reason: `still ${pending}`, remedy });
     }
     if (pending !== printed) app.out.note(pending);
     printed = pending;

@@ -24,7 +24,7 @@ export function requireSynced(source: ChangeSource, tried: string): void {
   source.definition.requireWritable(tried);
   if (isSynced(source)) return;
   const reason = "this node has not completed its initial sync with the cluster";
-  throw new NetError("unavailable", { tried, said: reason, remedy: "try again in a few seconds" });
+  throw new NetError("unavailable", { tried, reason, remedy: "try again in a few seconds" });
 }
 
 /** Returns the ID of the overlay leader. Throws a NetError if there is none. */
@@ -35,7 +35,7 @@ export function requireLeader(source: ChangeSource, tried: string): string {
       id,
       liveness,
       standby: fact.body.standby,
-      epoch: fact.body.speaks.overlayEpoch ?? 0,
+      epoch: fact.body.authority.overlayEpoch ?? 0,
     }))
     .sort((a, b) => b.epoch - a.epoch);
   if (leader?.liveness === "alive" && leader.epoch > 0 && !leader.standby && leader.id !== source.self.id)
@@ -46,7 +46,7 @@ export function requireLeader(source: ChangeSource, tried: string): string {
 export const NO_LEADER_REMEDY = "start or reconnect a master; `dcos-net status` shows how to replace a lost one";
 
 export function noLeaderError(tried: string): NetError {
-  return new NetError("unavailable", { tried, said: "no overlay leader is reachable", remedy: NO_LEADER_REMEDY });
+  return new NetError("unavailable", { tried, reason: "no overlay leader is reachable", remedy: NO_LEADER_REMEDY });
 }
 
 export function nodeName({ facts }: ChangeSource, id: string): string {
@@ -69,8 +69,8 @@ export async function requireNoUnattendedHosts(source: ChangeSource, tried: stri
   const serving = await findServingNodes(source, listAbsentNodes(source));
   const names = [...serving.keys()].map((id) => nodeName(source, id));
   if (names.length === 0) return;
-  const said = `these hosts are up without a reachable agent, and their containers would be disconnected until it returns: ${formatList(names.sort())}`;
-  throw new NetError("unavailable", { tried, said, remedy });
+  const reason = `these hosts are up without a reachable agent, and their containers would be disconnected until it returns: ${formatList(names.sort())}`;
+  throw new NetError("unavailable", { tried, reason, remedy });
 }
 
 /** Calls a method on every live node. Returns the responses by node ID, without the failed calls. */
@@ -123,5 +123,5 @@ export async function callEveryNode<Request, Response>(
 }
 
 function describeFailure(error: unknown): string {
-  return (error instanceof NetError && error.said) || messageOf(error);
+  return (error instanceof NetError && error.reason) || messageOf(error);
 }

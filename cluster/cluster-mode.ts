@@ -159,7 +159,7 @@ export class ClusterMode implements ClusterSource {
       name,
       role: config.role,
       addresses: [...underlay],
-      wish: allocationRequest,
+      allocationRequest,
       versions,
       bootId: options.bootId,
       protocol: PROTOCOL,

@@ -163,7 +163,7 @@ export function loadOverlayNetwork(config: MemberSettings, log: Log): OverlayNet
   const remedy = "create the file, or leave overlay_network_file empty to use the default overlays";
   throw new NetError("not-found", {
     tried: `read overlay configuration ${path}`,
-    said: "the file does not exist",
+    reason: "the file does not exist",
     remedy,
   });
 }
@@ -178,7 +178,7 @@ export function lockStateDir({ state_dir: dir }: MemberSettings, files: Files): 
     const remedy = "stop the other agent, or set a different state_dir";
     throw new NetError("conflict", {
       tried: `use ${dir}`,
-      said: "another agent is using the directory",
+      reason: "another agent is using the directory",
       remedy,
       cause: error,
     });
@@ -195,5 +195,5 @@ export function allocationRequestFor({
 
 function notAnAddress(text: string): NetError {
   const remedy = "set gossip_address to an address of this host, or to 0.0.0.0 for all addresses";
-  return new NetError("invalid", { tried: `listen on ${text.slice(0, 60)}`, said: "not an IP address", remedy });
+  return new NetError("invalid", { tried: `listen on ${text.slice(0, 60)}`, reason: "not an IP address", remedy });
 }

@@ -48,7 +48,11 @@ export async function requireNotServing(
   const [first] = serving.values();
   if (first === undefined) return;
   const signs = formatList([...serving].map(([id, sign]) => `${name(id)} ${SIGNS[sign]}`));
-  throw new NetError("busy", { tried, said: `${signs}, so the addresses may still be in use`, remedy: remedy(first) });
+  throw new NetError("busy", {
+    tried,
+    reason: `${signs}, so the addresses may still be in use`,
+    remedy: remedy(first),
+  });
 }
 
 /**

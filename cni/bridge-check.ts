@@ -122,7 +122,7 @@ function checkGateways(kernel: Kernel, config: BridgeConfig, result: Result): vo
 function missingError(resource: string): NetError {
   return new NetError("not-found", {
     tried: `find ${resource}`,
-    said: "the resource is missing",
+    reason: "the resource is missing",
     remedy: "run CNI DEL and then ADD for the container",
   });
 }
@@ -130,7 +130,7 @@ function missingError(resource: string): NetError {
 function mismatchError(resource: string, reason: string): NetError {
   return new NetError("conflict", {
     tried: `check ${resource}`,
-    said: reason,
+    reason,
     remedy: "run CNI DEL and then ADD for the container",
   });
 }

@@ -23,14 +23,14 @@ export function ensureBridge(host: Kernel, config: BridgeConfig): Link {
   if (present.kind !== "bridge") {
     throw new NetError("conflict", {
       tried: `use ${config.bridge} as the bridge`,
-      said: `${JSON.stringify(config.bridge)} already exists but is not a bridge`,
+      reason: `${JSON.stringify(config.bridge)} already exists but is not a bridge`,
       remedy: "set the bridge key to a different name, or remove the existing link",
     });
   }
   if (wantsVlans && present.bridge?.vlanFiltering !== true) {
     throw new NetError("unsupported", {
       tried: `use VLANs on bridge ${config.bridge}`,
-      said: "the bridge was created without VLAN filtering",
+      reason: "the bridge was created without VLAN filtering",
       remedy: `remove the bridge so that the next ADD recreates it, or run: ip link set ${config.bridge} type bridge vlan_filtering 1`,
     });
   }
@@ -66,7 +66,7 @@ function createBridge(host: Kernel, config: BridgeConfig, vlanFiltering: boolean
   if (created === undefined)
     throw new NetError("not-found", {
       tried: `create bridge ${name}`,
-      said: "the bridge was deleted immediately after creation",
+      reason: "the bridge was deleted immediately after creation",
     });
   return created;
 }
@@ -134,7 +134,7 @@ function planGatewayOperations(
     const wanted = formatPrefix(gateway);
     throw new NetError("conflict", {
       tried: `assign gateway address ${wanted} to ${dev}`,
-      said: `${JSON.stringify(dev)} already has an IP address different from ${wanted}: ${formatPrefix(firstConflict.address)}`,
+      reason: `${JSON.stringify(dev)} already has an IP address different from ${wanted}: ${formatPrefix(firstConflict.address)}`,
       remedy: "set forceAddress to replace the existing address, or use another bridge for this network",
     });
   }

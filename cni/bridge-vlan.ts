@@ -21,7 +21,7 @@ export function ensureVlanGateway(host: Kernel, config: BridgeConfig): string {
     const reason = `interface names are limited to ${NAME_BYTES} characters`;
     throw new NetError("invalid", {
       tried: `create gateway interface ${name}`,
-      said: reason,
+      reason,
       remedy: "give the bridge a shorter name",
     });
   }

@@ -104,7 +104,7 @@ function rejectDuplicateInterface(container: Kernel, netns: Netns, ifname: strin
   if (container.link(ifname) === undefined) return;
   throw new NetError("already-exists", {
     tried: `add interface ${ifname} to ${netns.path}`,
-    said: `container veth name (${JSON.stringify(ifname)}) already exists`,
+    reason: `container veth name (${JSON.stringify(ifname)}) already exists`,
     remedy: "run CNI DEL for the existing attachment first",
   });
 }
@@ -215,7 +215,7 @@ function awaitDad(container: Kernel, dev: string): void {
       const reason = `another host has ${formatPrefix(duplicate.address)}`;
       throw new NetError("conflict", {
         tried,
-        said: reason,
+        reason,
         remedy: "remove the address from the IPAM ranges or from the other host",
       });
     }
@@ -224,7 +224,7 @@ function awaitDad(container: Kernel, dev: string): void {
       const reason = `an address is still tentative after ${DAD_WAIT_MS} ms`;
       throw new NetError("timeout", {
         tried,
-        said: reason,
+        reason,
         remedy: "check that the bridge is up and inspect `ip -6 address`",
       });
     }
@@ -266,13 +266,13 @@ export function awaitForwarding(host: Kernel, dev: string): void {
   for (const wait of [...PORT_WAITS_MS, 0]) {
     const link = host.link(dev);
     if (link === undefined)
-      throw new NetError("not-found", { tried: `find bridge port ${dev}`, said: "the port was deleted" });
+      throw new NetError("not-found", { tried: `find bridge port ${dev}`, reason: "the port was deleted" });
     if (link.bridgePort?.forwarding === true) return;
     if (wait > 0) Bun.sleepSync(wait);
   }
   throw new NetError("timeout", {
     tried: `bring bridge port ${dev} into forwarding state`,
-    said: "the port is still blocked",
+    reason: "the port is still blocked",
     remedy: "check `bridge link show`; spanning tree on the bridge delays new ports",
   });
 }

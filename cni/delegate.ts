@@ -103,13 +103,13 @@ function run(program: string, verb: Verb, call: Call, host: Host, options: Deleg
   if (child.exitedDueToTimeout) {
     throw new NetError("timeout", {
       tried,
-      said: `the plugin did not exit within ${timeLimitMs / 1000} s and was killed`,
+      reason: `the plugin did not exit within ${timeLimitMs / 1000} s and was killed`,
     });
   }
   if (child.exitedDueToMaxBuffer) {
-    throw new NetError("io", { tried, said: `the plugin printed more than ${OUTPUT_LIMIT} bytes and was killed` });
+    throw new NetError("io", { tried, reason: `the plugin printed more than ${OUTPUT_LIMIT} bytes and was killed` });
   }
-  throw new NetError("io", { tried, said: `the plugin was killed by ${child.signalCode}` });
+  throw new NetError("io", { tried, reason: `the plugin was killed by ${child.signalCode}` });
 }
 
 /** Runs a system program with an empty environment. The status is null if the program was killed. */
@@ -139,7 +139,7 @@ function spawn(
       killSignal: "SIGKILL",
     });
   } catch (error) {
-    throw new NetError("io", { tried: `run the plugin ${command[0]}`, said: messageOf(error), cause: error });
+    throw new NetError("io", { tried: `run the plugin ${command[0]}`, reason: messageOf(error), cause: error });
   }
 }
 

@@ -84,7 +84,7 @@ export function toCniError(error: unknown, verb: string): CniError {
   if (error instanceof NetError) {
     const code =
       verb === "STATUS" && BLOCKS_ADD.includes(error.code) ? CNI_ERROR.unavailable : CNI_CODE_BY_ERROR[error.code];
-    const reason = error.said === undefined ? "" : `: ${error.said}`;
+    const reason = error.reason === undefined ? "" : `: ${error.reason}`;
     return new CniError(code, `cannot ${error.tried}${reason}`, error.remedy);
   }
   if (error instanceof AggregateError && error.errors.length > 0) {

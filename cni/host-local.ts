@@ -87,7 +87,7 @@ export function checkAddresses(call: Call, host: Host): void {
   if (heldAddresses(openCallStore(call, host), owner).length > 0) return;
   throw new NetError("not-found", {
     tried: `find an address of container ${owner.id} interface ${owner.ifname} on network ${call.network}`,
-    said: `host-local: Failed to find address added by container ${owner.id}`,
+    reason: `host-local: Failed to find address added by container ${owner.id}`,
     remedy: "run CNI DEL and then ADD for the container to replace the deleted lease",
   });
 }
@@ -113,7 +113,7 @@ export function checkPoolCapacity(call: Call, host: Host): void {
   if (exhaustedSet === undefined) return;
   throw new NetError("exhausted", {
     tried: `serve another container on network ${call.network}`,
-    said: `all ${exhaustedSet.size} addresses of ${exhaustedSet.ranges} are in use`,
+    reason: `all ${exhaustedSet.size} addresses of ${exhaustedSet.ranges} are in use`,
     remedy: "remove containers or widen the range; dcos-net ipam show lists the lease holders",
   });
 }

@@ -57,8 +57,8 @@ function runIptables(program: string, args: readonly string[]): string {
   const command = [program, "-w", "-t", "nat", ...args];
   const { status, stdout, stderr } = runTool(command, TIME_LIMIT_MS);
   if (status === 0 || status === NOT_FOUND_STATUS) return stdout;
-  const said = status === null ? `killed after at most ${TIME_LIMIT_MS / 1000} s` : stderr.trim();
-  throw new NetError("kernel", { tried: `run \`${command.join(" ")}\``, said });
+  const reason = status === null ? `killed after at most ${TIME_LIMIT_MS / 1000} s` : stderr.trim();
+  throw new NetError("kernel", { tried: `run \`${command.join(" ")}\``, reason });
 }
 
 /** Splits a line of `iptables -S`, which puts a comment in double quotes. */

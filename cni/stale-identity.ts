@@ -33,7 +33,7 @@ export function avoidStaleIdentity(
     if (refused.has(keyOf(stale))) {
       throw new NetError("unavailable", {
         tried: `attach a container to network ${call.network}`,
-        said: `the network policies still treat ${formatIp(stale)} as its previous container, and the agent is not updating them`,
+        reason: `the network policies still treat ${formatIp(stale)} as its previous container, and the agent is not updating them`,
         remedy: "start the agent, or request another address",
       });
     }

@@ -41,7 +41,7 @@ function handleEmptyBody(method: Method, name: string): PluginResponse {
   if (method.needs === "body" && method.withoutBody !== undefined) return { status: 200, body: method.withoutBody };
   throw new NetError("invalid", {
     tried: `handle ${name}`,
-    said: "the request has no body, which happens when Docker retries a call after the agent exits",
+    reason: "the request has no body, which happens when Docker retries a call after the agent exits",
     remedy: "retry the operation",
   });
 }

@@ -36,14 +36,14 @@ export function readBinding(
     if (usesOwnIpam && isFlat(overlays.find((each) => each.name === network))) return undefined;
     throw new NetError("invalid", {
       tried: `connect a Docker network to cluster network ${network}`,
-      said: "the cluster assigns the subnet and addresses, so the Docker network cannot have its own IPAM",
+      reason: "the cluster assigns the subnet and addresses, so the Docker network cannot have its own IPAM",
       remedy: `specify --ipam-driver ${NULL_IPAM} and omit --subnet; in Compose, set ipam.driver to "${NULL_IPAM}"`,
     });
   }
   if (name !== undefined) return name;
   throw new NetError("invalid", {
     tried: `create a network with --ipam-driver ${NULL_IPAM}`,
-    said: "no cluster network is specified",
+    reason: "no cluster network is specified",
     remedy: "add -o network=NAME",
   });
 }
@@ -54,14 +54,14 @@ export function checkBinding(overlay: DockerOverlay, internal: boolean, project?
   if (internal !== (overlay.internal === true)) {
     throw new NetError("conflict", {
       tried,
-      said: `only the ${internal ? "Docker" : "cluster"} network is internal`,
+      reason: `only the ${internal ? "Docker" : "cluster"} network is internal`,
       remedy: `create the Docker network ${internal ? "without" : "with"} --internal, or choose another name`,
     });
   }
   if (project === undefined || project === overlay.project) return;
   throw new NetError("conflict", {
     tried: `${tried} for project ${project}`,
-    said: `the network belongs to ${overlay.project === undefined ? "no project" : `project ${overlay.project}`}`,
+    reason: `the network belongs to ${overlay.project === undefined ? "no project" : `project ${overlay.project}`}`,
     remedy: "choose another network name, or omit the project option",
   });
 }
@@ -71,7 +71,7 @@ export function checkInternal({ internal, isLocal }: NetworkRecord, overlay: Doc
   if (!internal || isLocal === true || overlay.internal === true) return;
   throw new NetError("invalid", {
     tried: `create an internal network on overlay ${overlay.name}`,
-    said: "that overlay is not internal, so its other containers could reach the network",
+    reason: "that overlay is not internal, so its other containers could reach the network",
     remedy: `create the network with --internal ${BINDING_OPTIONS}`,
   });
 }

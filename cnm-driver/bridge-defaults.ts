@@ -23,7 +23,7 @@ export function readDefaultBinding({ ip, options }: BridgeDefaults): string | un
   if (address !== undefined) return formatIp(address);
   throw new NetError("invalid", {
     tried: "apply Docker's default address for published ports",
-    said: `${JSON.stringify(text.slice(0, 50))} is not an IP address`,
+    reason: `${JSON.stringify(text.slice(0, 50))} is not an IP address`,
     remedy: "correct Docker's configuration",
   });
 }

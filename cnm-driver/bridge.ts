@@ -121,7 +121,7 @@ function addAddresses(kernel: Kernel, addresses: readonly AddressSpec[]): void {
 function unmanagedLinkError({ name, overlay }: BridgeSpec, kind: string | undefined): NetError {
   return new NetError("conflict", {
     tried: `create bridge ${name} for the Docker containers of overlay ${overlay}`,
-    said: `a link (${kind ?? "hardware"}) with this name exists and was not created by this driver`,
+    reason: `a link (${kind ?? "hardware"}) with this name exists and was not created by this driver`,
     remedy:
       "if the link belongs to an older Docker network, remove that network first; otherwise choose another " +
       "bridge with -o com.docker.network.bridge.name",

@@ -105,7 +105,7 @@ function removePartialPair(kernel: Kernel, name: string, mac: Mac, alias: string
   if (!isPartiallyCreated(name, mac, alias)) {
     throw new NetError("conflict", {
       tried: `create link ${name}`,
-      said: `a link with this name already exists (${alias ?? "without alias"})`,
+      reason: `a link with this name already exists (${alias ?? "without alias"})`,
       remedy: "remove that link if it is not needed",
     });
   }

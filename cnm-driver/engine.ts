@@ -225,9 +225,9 @@ async function ignoreNotFound<T>(response: Promise<T>): Promise<T | undefined> {
 }
 
 function toEngineError(tried: string, error: unknown, timedOut: boolean): NetError {
-  if (timedOut) return new NetError("timeout", { tried, said: "the request timed out", cause: error });
+  if (timedOut) return new NetError("timeout", { tried, reason: "the request timed out", cause: error });
   const code = readMember(error, "statusCode") === undefined ? "unavailable" : "conflict";
-  return new NetError(code, { tried, said: messageOf(error), cause: error });
+  return new NetError(code, { tried, reason: messageOf(error), cause: error });
 }
 
 function decode(network: Docker.NetworkInspectInfo): EngineNetwork {

@@ -24,7 +24,7 @@ export function buildDynamicRangeSets(
   if (sub !== undefined && (sub.length > block.length || !contains(sub, block.ip))) {
     throw new NetError("invalid", {
       tried: `allocate an address from ${formatPrefix(sub)}`,
-      said: `this node's dynamic addresses in network ${overlay} are ${formatPrefix(block)}`,
+      reason: `this node's dynamic addresses in network ${overlay} are ${formatPrefix(block)}`,
       remedy: "create the Docker network without --ip-range",
     });
   }
@@ -38,7 +38,7 @@ export function buildDynamicRangeSets(
 export function flatPoolExhaustedError(overlay: string, { block }: FlatPool): NetError {
   return new NetError("exhausted", {
     tried: `allocate an address in network ${overlay}`,
-    said: `all addresses of this node's share, ${formatPrefix(block)}, are in use or reserved`,
+    reason: `all addresses of this node's share, ${formatPrefix(block)}, are in use or reserved`,
     remedy: "run the container on another node, give it a static address, or recreate the network with a larger subnet",
   });
 }
@@ -49,7 +49,7 @@ export function requireStaticAddress({ name, project }: DockerOverlay, { staticA
   const list = [...staticAddresses, ip].map(formatIp).join();
   throw new NetError("invalid", {
     tried: `assign ${formatIp(ip)} in network ${name}`,
-    said: "a static address must be reserved in the cluster network first, so that no node allocates it",
+    reason: "a static address must be reserved in the cluster network first, so that no node allocates it",
     remedy:
       project === undefined
         ? `run \`dcos-net network update ${name} --static ${list}\``

@@ -111,7 +111,7 @@ function rejectListenerConflict(
   const holder = context.portHolder?.(formatIp(listener.ip), hostPort) ?? "a process on this host";
   throw new NetError("conflict", {
     tried: `publish ${protocol} port ${hostPort} on this host`,
-    said: `address already in use: ${holder} listens on ${isWildcard(listener.ip) ? "this port" : formatIp(listener.ip)}`,
+    reason: `address already in use: ${holder} listens on ${isWildcard(listener.ip) ? "this port" : formatIp(listener.ip)}`,
     remedy: "publish another port, publish the port on one specific host address, or stop that program",
   });
 }
@@ -136,7 +136,7 @@ function findFreePort(kernel: Kernel, request: PortRequest, used: ReadonlySet<st
   }
   throw new NetError("exhausted", {
     tried: `choose a ${protocol} host port from ${from} to ${to}`,
-    said: "all ports in the range are in use",
+    reason: "all ports in the range are in use",
     remedy: "stop a container that uses one of the ports, or specify a wider range",
   });
 }

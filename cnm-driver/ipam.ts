@@ -139,7 +139,7 @@ export class IpamDriver {
     if (!taken) return;
     throw new NetError("conflict", {
       tried: `assign ${formatIp(address)} of overlay ${overlay} to endpoint ${holder.slice(0, 12)}`,
-      said: "another container has the address",
+      reason: "another container has the address",
       remedy: `restart the container that has the address, or move it to a network created with ${BINDING_OPTIONS}`,
     });
   }
@@ -188,8 +188,8 @@ export class IpamDriver {
       requireStaticAddress(overlay, pool.flat, address);
       this.#dependencies.removeDeadEndpoints(overlay.name, [formatIp(address)]);
       if (this.#dependencies.isInUse(overlay.name, address)) {
-        const said = "another container on this node has the address, or it is an auxiliary address";
-        throw new NetError("conflict", { tried: `assign ${formatIp(address)} in network ${overlay.name}`, said });
+        const reason = "another container on this node has the address, or it is an auxiliary address";
+        throw new NetError("conflict", { tried: `assign ${formatIp(address)} in network ${overlay.name}`, reason });
       }
     }
     this.#reclaimAbandoned(overlay.name, address);
@@ -285,7 +285,7 @@ function selectOverlay(overlays: readonly DockerOverlay[], request: RequestPoolR
   const known = overlays.map((each) => `${each.name} (${describePools(each)})`).join(", ");
   throw new NetError("invalid", {
     tried: `allocate ${description} to a network`,
-    said: known === "" ? "this node has no overlay" : `${cause}: this node has ${known}`,
+    reason: known === "" ? "this node has no overlay" : `${cause}: this node has ${known}`,
     remedy:
       "specify the overlay with --ipam-opt overlay=NAME or one of these subnets with --subnet, " +
       `or create a separate cluster network with ${BINDING_OPTIONS}`,
@@ -298,7 +298,7 @@ function selectPool(overlay: DockerOverlay, { pool, v6 }: RequestPoolRequest): D
   if (own !== undefined && (pool === undefined || equalPrefix(own.pool, pool))) return own;
   throw new NetError("invalid", {
     tried: `allocate ${pool === undefined ? `IPv${family} addresses` : formatPrefix(pool)} from overlay ${overlay.name}`,
-    said: `this node's Docker containers must use ${describePools(overlay)}`,
+    reason: `this node's Docker containers must use ${describePools(overlay)}`,
     remedy:
       own === undefined
         ? "create the network without this address family"
@@ -320,7 +320,7 @@ function resolveGateway({ pool, gateway }: DockerPool, requested: Ip | undefined
   if (requested === undefined || equalIp(requested, gateway)) return gateway;
   throw new NetError("invalid", {
     tried: `make ${formatIp(requested)} the gateway of ${formatPrefix(pool)}`,
-    said: `all networks in this pool share the gateway ${formatIp(gateway)}`,
+    reason: `all networks in this pool share the gateway ${formatIp(gateway)}`,
     remedy: "omit --gateway",
   });
 }

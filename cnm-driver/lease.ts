@@ -43,7 +43,7 @@ export function buildRangeSets({ pool, gateway }: DockerPool, sub: Prefix | unde
   if (sub.length < pool.length || !contains(pool, sub.ip)) {
     throw new NetError("invalid", {
       tried: `allocate addresses from ${formatPrefix(sub)}`,
-      said: `the range is not inside ${formatPrefix(pool)}`,
+      reason: `the range is not inside ${formatPrefix(pool)}`,
     });
   }
   const first = firstAddress(sub);

@@ -151,7 +151,7 @@ function readBinding(value: string | undefined): string | undefined {
 function optionError(key: string, reason: string, remedy: string): NetError {
   return new NetError("invalid", {
     tried: `use driver option ${JSON.stringify(key.slice(0, 100))}`,
-    said: reason,
+    reason,
     remedy,
   });
 }

@@ -69,7 +69,7 @@ function describeNetwork(
   if (own.length === 0 || own.length !== new Set(pools.map(({ pool }) => pool.ip.family)).size) {
     throw new NetError("invalid", {
       tried: `create network ${id.slice(0, 12)} on overlay ${overlay.name}`,
-      said: `the network has ${pools.length} subnets`,
+      reason: `the network has ${pools.length} subnets`,
       remedy: "specify at most one subnet per address family",
     });
   }
@@ -78,7 +78,7 @@ function describeNetwork(
     if (foreignIpam) {
       throw new NetError("invalid", {
         tried: `create network ${id.slice(0, 12)} on overlay ${overlay.name}`,
-        said: "another IPAM driver cannot allocate the addresses of a closed network",
+        reason: "another IPAM driver cannot allocate the addresses of a closed network",
         remedy: `create the network with ${BINDING_OPTIONS}`,
       });
     }
@@ -101,7 +101,7 @@ export function checkClosedBridge(overlay: DockerOverlay, bridge: string | undef
   if (!isGuarded || bridge === undefined || bridge === overlay.bridge) return;
   throw new NetError("invalid", {
     tried: `use bridge ${bridge} for overlay ${overlay.name}`,
-    said: `a ${overlay.closed === true ? "closed network" : "network with isolation or policies"} must use its own bridge, ${overlay.bridge}`,
+    reason: `a ${overlay.closed === true ? "closed network" : "network with isolation or policies"} must use its own bridge, ${overlay.bridge}`,
     remedy: "omit com.docker.network.bridge.name",
   });
 }
@@ -133,7 +133,7 @@ function findOverlayByPools(overlays: readonly DockerOverlay[], pools: readonly 
   const known = overlays.map((overlay) => `${overlay.name} (${describePools(overlay)})`).join(", ");
   throw new NetError("invalid", {
     tried: `find the overlay of ${pools.map(({ pool }) => formatPrefix(pool)).join(" and ") || "a network"}`,
-    said: known === "" ? "this node has no overlay" : `no overlay has a matching subnet: this node has ${known}`,
+    reason: known === "" ? "this node has no overlay" : `no overlay has a matching subnet: this node has ${known}`,
     remedy:
       `omit --subnet, and create the network with ${BINDING_OPTIONS} for a separate cluster network, ` +
       "or with --ipam-driver dcos to share an overlay",
@@ -145,7 +145,7 @@ function toRecordedPool(overlay: DockerOverlay, { pool, gateway, aux }: PoolData
   const poolError = (reason: string) =>
     new NetError("invalid", {
       tried: `create a network with ${formatPrefix(pool)} on overlay ${overlay.name}`,
-      said: reason,
+      reason,
       remedy: `omit --subnet and --gateway, and create the network with --ipam-driver dcos or with ${BINDING_OPTIONS}`,
     });
   if (own === undefined) throw poolError(`this node's Docker containers must use ${describePools(overlay)}`);
@@ -165,7 +165,7 @@ function rejectBridgeConflict(networks: readonly NetworkRecord[], { overlay, bri
   if (onOtherBridge === undefined && onOtherOverlay === undefined) return;
   throw new NetError("conflict", {
     tried: `use bridge ${bridge} for overlay ${overlay}`,
-    said:
+    reason:
       onOtherBridge === undefined
         ? `the bridge belongs to overlay ${onOtherOverlay?.overlay}`
         : `network ${onOtherBridge.id.slice(0, 12)} has the overlay's addresses on bridge ${onOtherBridge.bridge}`,
@@ -185,7 +185,7 @@ export function buildEndpointRecord(
   if (outside !== undefined || addresses.length === 0) {
     throw new NetError("invalid", {
       tried: `create endpoint ${id.slice(0, 12)}`,
-      said:
+      reason:
         outside === undefined ? "the endpoint has no address" : `${formatPrefix(outside)} is outside of the network`,
       remedy: `use an IPAM driver that allocates addresses from ${network.pools.map(({ pool }) => pool).join(" and ")}`,
     });
@@ -207,7 +207,7 @@ export function checkNetworkConflict(networks: readonly NetworkRecord[], desired
   if (known !== undefined && !sameNetwork(known, desired)) {
     throw new NetError("conflict", {
       tried: `create network ${desired.id.slice(0, 12)}`,
-      said: `a network with this ID exists on overlay ${known.overlay} with different settings`,
+      reason: `a network with this ID exists on overlay ${known.overlay} with different settings`,
     });
   }
   rejectBridgeConflict(networks, desired);
@@ -221,7 +221,7 @@ export function checkEndpointConflict(known: EndpointRecord, request: CreateEndp
   if (same && known.network === network && (mac === undefined || mac === known.mac)) return;
   throw new NetError("conflict", {
     tried: `create endpoint ${known.id.slice(0, 12)}`,
-    said: `an endpoint with this ID already has ${known.addresses.join(" and ")}`,
+    reason: `an endpoint with this ID already has ${known.addresses.join(" and ")}`,
   });
 }
 

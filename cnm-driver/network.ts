@@ -439,7 +439,7 @@ export class NetworkDriver {
     if (!hasCurrentPools(network, overlay)) {
       throw new NetError("conflict", {
         tried: `start a container on cluster network ${overlay.name}`,
-        said: `the network's subnet has changed, and containers on this host still use ${network.pools[0]?.pool}`,
+        reason: `the network's subnet has changed, and containers on this host still use ${network.pools[0]?.pool}`,
         remedy: "stop all of the network's containers on this host, and start them again",
       });
     }
@@ -485,7 +485,7 @@ export class NetworkDriver {
     if (record !== undefined) return record;
     throw new NetError("not-found", {
       tried: `use network ${network.slice(0, 12)}`,
-      said: "this driver has no record of the network",
+      reason: "this driver has no record of the network",
       remedy: "remove and recreate the network; the agent does this automatically for networks that it created",
     });
   }
@@ -495,7 +495,7 @@ export class NetworkDriver {
     if (record !== undefined) return record;
     throw new NetError("not-found", {
       tried: `use endpoint ${endpoint.slice(0, 12)}`,
-      said: "this driver has no record of the endpoint",
+      reason: "this driver has no record of the endpoint",
       remedy: "start the container again",
     });
   }

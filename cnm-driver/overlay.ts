@@ -51,7 +51,7 @@ export function requireOverlay(overlays: readonly DockerOverlay[], name: string)
   const names = formatList(overlays.map((overlay) => overlay.name));
   throw new NetError("not-found", {
     tried: `find overlay ${JSON.stringify(name)} on this node`,
-    said: names === "" ? "this node has no overlay" : `this node has only these overlays: ${names}`,
+    reason: names === "" ? "this node has no overlay" : `this node has only these overlays: ${names}`,
     remedy: "set the overlay option to an existing overlay, or add the overlay with `dcos-net network create`",
   });
 }

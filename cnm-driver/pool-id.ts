@@ -30,6 +30,6 @@ export function parsePoolId(id: string): PoolName {
     return { overlay, pool: prefix, sub: part };
   throw new NetError("invalid", {
     tried: `read pool id ${JSON.stringify(id)}`,
-    said: "the ID was not issued by this driver (expected a value such as dcos,9.0.1.128/25)",
+    reason: "the ID was not issued by this driver (expected a value such as dcos,9.0.1.128/25)",
   });
 }

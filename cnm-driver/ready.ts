@@ -36,7 +36,7 @@ export function createPendingValue<T>(clock: Clock, what: string, limitMs: numbe
           reject(
             new NetError("unavailable", {
               tried: `load ${what}`,
-              said: `timed out after ${limitMs} ms`,
+              reason: `timed out after ${limitMs} ms`,
               remedy: "run `dcos-net status` to see why the agent is not ready",
             }),
           );

@@ -84,7 +84,7 @@ export class Sandboxes {
     if (siblings.some((sibling) => store.network(sibling.network)?.overlay === network.overlay)) {
       throw new NetError("conflict", {
         tried: `connect the container to network ${network.id.slice(0, 12)}`,
-        said: `the container is already on another Docker network with the same subnet of overlay ${network.overlay}`,
+        reason: `the container is already on another Docker network with the same subnet of overlay ${network.overlay}`,
         remedy: `give each network its own subnet by creating it with ${BINDING_OPTIONS}`,
       });
     }

@@ -141,7 +141,7 @@ function encodeRecord(content: object): string {
 
 /** A valid checksum shows that this driver wrote the record, so its schema is not validated. */
 function decode<T extends { readonly id: string }>(json: string, path: string, id: string): T {
-  const readError = (reason: string) => new NetError("io", { tried: `read ${path}`, said: reason });
+  const readError = (reason: string) => new NetError("io", { tried: `read ${path}`, reason });
   const envelope = JSON.parse(json) as { version?: unknown; sha256?: unknown; content?: T } | null;
   const content = envelope?.content;
   if (envelope?.version !== VERSION)

@@ -179,7 +179,7 @@ export function uninstallPlugins(dir: string): InstallStep[] {
   if (manifest === undefined) {
     throw new NetError("not-found", {
       tried: `uninstall from ${dir}`,
-      said: `the manifest ${MANIFEST} does not exist`,
+      reason: `the manifest ${MANIFEST} does not exist`,
       remedy: "specify the installation directory with --dir",
     });
   }
@@ -259,7 +259,7 @@ function readManifest(dir: string): Manifest | undefined {
   } catch (error) {
     throw new NetError("invalid", {
       tried: `read ${path}`,
-      said: messageOf(error),
+      reason: messageOf(error),
       remedy:
         "remove the dcos-net plugins and this file manually; each plugin that dcos-net replaced is saved in ../.DIRECTORY.dcos-net-saved, or in the same directory as .NAME.dcos-net-saved",
     });

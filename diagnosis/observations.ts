@@ -92,7 +92,7 @@ export interface OverlayObservation {
   /** Conflicts, and parts of the overlay definition that this node cannot apply. */
   readonly warnings: readonly string[];
   /** Allocation requests that the leader rejected. `overlay` is omitted if the whole request was rejected. */
-  readonly refusals: readonly { readonly overlay?: string; readonly said: string }[];
+  readonly refusals: readonly { readonly overlay?: string; readonly reason: string }[];
   /** Resources that another program changed in the last few minutes. `times` is the number of repairs. */
   readonly repairs: readonly {
     readonly object: string;
@@ -123,7 +123,7 @@ export interface ClusterObservation {
   /** True if another node uses this node's ID. */
   readonly hasDuplicateNodeId: boolean;
   /** Set if the other nodes reject this node's identity. */
-  readonly rejection?: { readonly said: string; readonly remedy: string } | undefined;
+  readonly rejection?: { readonly reason: string; readonly remedy: string } | undefined;
   /** Set if membership comes from a nodes file instead of gossip. */
   readonly isStatic?: true;
   /** Number of known nodes, excluding this one. */

@@ -149,7 +149,7 @@ export class DnsReconciler {
     }
     throw new NetError("unsupported", {
       tried: `create the DNS interface ${device}`,
-      said: `the kernel supports none of these link types: ${DEVICE_KINDS.join(", ")}`,
+      reason: `the kernel supports none of these link types: ${DEVICE_KINDS.join(", ")}`,
       remedy: "leave dns_device empty and assign the DNS addresses to another interface",
     });
   }
@@ -168,7 +168,7 @@ export class DnsReconciler {
     } catch (error) {
       throw new NetError("kernel", {
         tried: "exempt DNS queries from connection tracking",
-        said: messageOf(error),
+        reason: messageOf(error),
         remedy: "set dns_notrack to off if the kernel lacks support; DNS works without these rules",
         cause: error,
       });

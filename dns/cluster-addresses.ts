@@ -14,7 +14,7 @@ export interface ClusterAddressOptions {
 
 const isMaster = ({ fact }: NodeView): boolean => fact.body.role === "master";
 const isUp = ({ liveness, host }: NodeView): boolean => liveness === "alive" || host === "serving";
-const reportsLeader = ({ fact }: NodeView): boolean => fact.body.speaks.leading !== undefined;
+const reportsLeader = ({ fact }: NodeView): boolean => fact.body.authority.leading !== undefined;
 
 /** Derives the master, leader and local addresses from node facts. */
 export function deriveClusterAddresses(
@@ -33,7 +33,7 @@ export function deriveClusterAddresses(
 
 /** Returns the address at which a node has last found the leading Mesos master. */
 export function findMesosLeader(nodes: Snapshot["nodes"]): string | undefined {
-  return findNewest(nodes.select(reportsLeader), ({ body }) => body.speaks.leading?.since)?.body.speaks.leading
+  return findNewest(nodes.select(reportsLeader), ({ body }) => body.authority.leading?.since)?.body.authority.leading
     ?.address;
 }
 
@@ -45,7 +45,7 @@ function findLeaderAddresses(nodes: Snapshot["nodes"]): readonly string[] {
   const address = findMesosLeader(nodes);
   const masters = nodes.select(isMaster);
   if (address === undefined)
-    return findNewest(masters, ({ body }) => body.speaks.masterSince)?.body.addresses.slice(0, 1) ?? [];
+    return findNewest(masters, ({ body }) => body.authority.masterSince)?.body.addresses.slice(0, 1) ?? [];
   const isLeader = (node: NodeView) => isUp(node) && node.fact.body.addresses.includes(address);
   const leader = masters.find(isLeader) ?? nodes.values().find(isLeader);
   return [leader?.fact.body.addresses[0] ?? address];

@@ -58,7 +58,7 @@ export class InterfaceEndpoints {
     if (surplus.length === 0) return;
     throw new NetError("exhausted", {
       tried: `listen for DNS queries on ${surplus.slice(0, 5).join(", ")}${surplus.length > 5 ? " and others" : ""}`,
-      said: `the DNS server has reached its limit of ${MAX_SOCKETS} addresses`,
+      reason: `the DNS server has reached its limit of ${MAX_SOCKETS} addresses`,
       remedy: "exclude unneeded addresses: `dcos-net config set dns_listen_exclude ADDRESSES`",
     });
   }

@@ -126,7 +126,7 @@ export class ResolvConfFile {
     const saved = this.#readBackup();
     if (wasManaged && saved === undefined) {
       const remedy = `recreate ${path}, or start the program that manages it`;
-      throw new NetError("not-found", { tried: `restore ${path}`, said: `${backup} is missing`, remedy });
+      throw new NetError("not-found", { tried: `restore ${path}`, reason: `${backup} is missing`, remedy });
     }
     this.#attempt("restore", () => {
       if (wasManaged && saved !== undefined) restoreBackup(saved, this.#isReplaceable() ? path : realpathSync(path));
@@ -160,7 +160,7 @@ export class ResolvConfFile {
     const before = tryOr((): unknown => JSON.parse(text), undefined);
     if (isBackup(before)) return before.path === path ? before : undefined;
     const remedy = `delete the file, and recreate ${path} or start the program that manages it`;
-    throw new NetError("invalid", { tried: `read ${backup}`, said: "the file is damaged", remedy });
+    throw new NetError("invalid", { tried: `read ${backup}`, reason: "the file is damaged", remedy });
   }
 
   /** Returns false for a symlink that the operator created, which must be preserved. */
@@ -176,7 +176,7 @@ export class ResolvConfFile {
       action();
     } catch (cause) {
       const remedy = "fix the cause and try again; the file is unchanged";
-      throw new NetError("io", { tried: `${verb} ${path}`, said: messageOf(cause), remedy, cause });
+      throw new NetError("io", { tried: `${verb} ${path}`, reason: messageOf(cause), remedy, cause });
     }
   }
 }

@@ -86,7 +86,7 @@ export function parseDnsSettings(config: RawSettings): DnsSettings {
   if (listen.length === 0 || listen.length > MAX_ADDRESSES) {
     const reason = `dns_addresses and dns_listen contain ${listen.length} addresses${excluded.length > 0 ? " that are not excluded" : ""}`;
     const remedy = `specify 1 to ${MAX_ADDRESSES} addresses in total`;
-    throw new NetError("invalid", { tried: "start the DNS server", said: reason, remedy });
+    throw new NetError("invalid", { tried: "start the DNS server", reason, remedy });
   }
   const upstreams = splitWords(config.dns_upstreams).map((word) => parseUpstream("dns_upstreams", word));
   const forwardZones = config.dns_forward_zones.split(/\s+/).filter(Boolean).map(parseForwardZone);
@@ -173,5 +173,5 @@ function parseDomainName(key: Key, word: string): Name {
 
 function settingError(key: Key, word: string, problem: string, remedy: string): NetError {
   const reason = `${JSON.stringify(word.slice(0, 100))} ${problem}`;
-  return new NetError("invalid", { tried: `use the setting ${key}`, said: reason, remedy });
+  return new NetError("invalid", { tried: `use the setting ${key}`, reason, remedy });
 }

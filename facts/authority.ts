@@ -1,5 +1,6 @@
+import type { Task } from "../inventory/task.ts";
 import { IndexedKeys } from "../lib/collections/indexed-keys.ts";
-import type { NodeFact } from "./fact.ts";
+import type { NodeBody, NodeFact, WorkloadFact } from "./fact.ts";
 import type { MasterAuthority } from "./kind.ts";
 
 /** The effects of a change to a node's claims. */
@@ -50,14 +51,14 @@ export class AuthorityIndex {
   /** Replaces one node's claims. */
   update(owner: string, before: NodeFact | undefined, after: NodeFact | undefined): AuthorityChange {
     const [master, epoch] = [this.#master, this.#epoch];
-    setClaim(this.#masters, owner, after?.body.speaks.masterSince);
-    setClaim(this.#epochs, owner, after?.body.speaks.overlayEpoch);
-    if (after?.body.speaks.streaming) this.#streams.add(owner);
+    setClaim(this.#masters, owner, after?.body.authority.masterSince);
+    setClaim(this.#epochs, owner, after?.body.authority.overlayEpoch);
+    if (after?.body.authority.streaming) this.#streams.add(owner);
     else this.#streams.delete(owner);
     this.#master = findLatestClaim(this.#masters);
     this.#epoch = Math.max(0, ...this.#epochs.values());
     const agentKeys = [
-      ...this.#authorities.move(owner, before?.body.speaks.agents, after?.body.speaks.agents),
+      ...this.#authorities.move(owner, before?.body.authority.agents, after?.body.authority.agents),
       ...this.#hosts.move(owner, before?.body.addresses, after?.body.addresses),
     ];
     const isSame = master?.owner === this.#master?.owner && master?.since === this.#master?.since;
@@ -78,4 +79,19 @@ function findLatestClaim(claims: ReadonlyMap<string, number>): MasterAuthority |
     if (isGreater) best = { owner, since };
   }
   return best;
+}
+
+/** Returns the IDs and addresses by which a master's report can name a node. */
+export function listAgentKeys({ authority, addresses }: NodeBody): readonly string[] {
+  return [...authority.agents, ...addresses];
+}
+
+/** Returns the record's task if a Mesos master has reported it. */
+export function findMasterTask({ body: { tasks } }: WorkloadFact): Task | undefined {
+  return tasks[0]?.observer === "master" ? tasks[0] : undefined;
+}
+
+export function listMasterKeys(fact: WorkloadFact): readonly string[] {
+  const agent = findMasterTask(fact)?.agent;
+  return agent === undefined ? [] : [agent.id, ...agent.addresses];
 }

@@ -34,12 +34,22 @@ export function encodeFact(fact: Fact): Uint8Array {
 /** Returns the fact as other nodes will decode it. Throws like {@link encodeFact}. */
 export function canonicalizeFact(input: Fact): EncodedFact {
   const fact = validateFact(`publish the ${input.kind} fact`, input);
-  const { maxBytes = LIMIT.factBytes, toWire } = KIND_BY_NAME[fact.kind];
-  const sent = toWire === undefined ? fact : { ...fact, body: toWire(fact.body) };
-  const bytes = ENCODER.encode(JSON.stringify(sent));
+  const { maxBytes = LIMIT.factBytes } = KIND_BY_NAME[fact.kind];
+  const bytes = ENCODER.encode(JSON.stringify(toWireForm(fact)));
   if (bytes.length > maxBytes)
     throw factTooLargeError(`publish the ${fact.kind} fact ${quoteKey(fact.key)}`, bytes.length, maxBytes);
   return { fact, bytes };
+}
+
+/** Returns the value whose JSON is the fact's encoding. Most facts are that value themselves. */
+export function toWireForm(fact: Fact): Omit<Fact, "body"> & { readonly body: object } {
+  const body = KIND_BY_NAME[fact.kind].toWire?.(fact.body) ?? fact.body;
+  return body === fact.body ? fact : { ...fact, body };
+}
+
+/** Validates a fact that the API has returned. Throws like {@link decodeFact}. */
+export function parseFact(value: unknown): Fact {
+  return validateFact("read a fact of the agent", value);
 }
 
 /**
@@ -59,7 +69,7 @@ function parseJson(tried: string, bytes: Uint8Array): unknown {
   try {
     return JSON.parse(DECODER.decode(bytes));
   } catch (cause) {
-    throw new NetError("invalid", { tried, said: "the fact is not valid UTF-8 JSON", cause });
+    throw new NetError("invalid", { tried, reason: "the fact is not valid UTF-8 JSON", cause });
   }
 }
 
@@ -72,14 +82,19 @@ function validateFact(tried: string, value: unknown): Fact {
     return fact;
   } catch (cause) {
     if (!(cause instanceof ShapeError)) throw cause;
-    throw new NetError("invalid", { tried, said: cause.message, remedy: "run the same version on both nodes", cause });
+    throw new NetError("invalid", {
+      tried,
+      reason: cause.message,
+      remedy: "run the same version on both nodes",
+      cause,
+    });
   }
 }
 
 function factTooLargeError(tried: string, bytes: number, limit: number): NetError {
   return new NetError("invalid", {
     tried,
-    said: `the fact has ${bytes} bytes, more than ${limit}`,
+    reason: `the fact has ${bytes} bytes, more than ${limit}`,
     remedy: "use fewer ports, labels or aliases",
   });
 }

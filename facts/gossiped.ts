@@ -36,13 +36,13 @@ function decodeOwnedFact(owner: string, key: string, value: Uint8Array): Fact {
   const fact = decodeFact(value);
   const [tried, remedy] = [`accept the fact ${key} from ${owner}`, "check which host is using that node ID"];
   if (fact.owner !== owner)
-    throw new NetError("invalid", { tried, said: `the fact names a different owner, ${fact.owner}`, remedy });
+    throw new NetError("invalid", { tried, reason: `the fact names a different owner, ${fact.owner}`, remedy });
   if (factName(fact) !== key)
-    throw new NetError("invalid", { tried, said: `the content belongs to the fact ${factName(fact)}`, remedy });
+    throw new NetError("invalid", { tried, reason: `the content belongs to the fact ${factName(fact)}`, remedy });
   return fact;
 }
 
 function rejectedFactError(owner: string, key: string, error: unknown): NetError {
   const tried = `accept the fact ${key.slice(0, 100)} from ${owner}`;
-  return new NetError("invalid", { tried, said: messageOf(error), cause: error });
+  return new NetError("invalid", { tried, reason: messageOf(error), cause: error });
 }

@@ -37,8 +37,6 @@ export interface KindDefinition<F extends FactHead & { readonly kind: string; re
    * candidate's owner changes. If a kind has no rule, the snapshot holds every owner's fact under `<owner>/<key>`.
    */
   choose?(candidates: readonly F[], context: ChoiceContext): F | undefined;
-  /** Removes secrets from a body before the API returns it. */
-  redact?(body: F["body"], hasWriteAccess: boolean): F["body"];
 }
 
 /** A node's state according to the gossip failure detector. */

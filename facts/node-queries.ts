@@ -8,7 +8,7 @@ export const listMasters = TrieMap.createFilter(({ fact }: NodeView) => fact.bod
 
 /** Lists the current and former overlay leaders whose assignments are still published. */
 export const listOverlayLeaders = TrieMap.createFilter(
-  ({ fact }: NodeView) => (fact.body.speaks.overlayEpoch ?? 0) > 0,
+  ({ fact }: NodeView) => (fact.body.authority.overlayEpoch ?? 0) > 0,
 );
 
 /** Lists the nodes that publish problems. */

@@ -11,7 +11,7 @@ import { IndexedKeys } from "../lib/collections/indexed-keys.ts";
 import type { TrieMap } from "../lib/collections/trie.ts";
 import type { Bindings } from "../lib/net/bindings.ts";
 import { type SubscriberOwner, Subscribers } from "../lib/scheduling/subscribers.ts";
-import { AuthorityIndex } from "./authority.ts";
+import { AuthorityIndex, findMasterTask, listAgentKeys, listMasterKeys } from "./authority.ts";
 import { chooseWorkload } from "./choose.ts";
 import type { Drain } from "./drain.ts";
 import {
@@ -592,19 +592,4 @@ function tableKey({ owner, kind, key }: NamedFact): string {
 function setOrDelete<T>(map: Map<string, T>, key: string, value: T | undefined): void {
   if (value === undefined) map.delete(key);
   else map.set(key, value);
-}
-
-/** Returns the IDs and addresses by which a master's report can name a node. */
-function listAgentKeys({ speaks, addresses }: NodeBody): readonly string[] {
-  return [...speaks.agents, ...addresses];
-}
-
-/** Returns the record's task if a Mesos master has reported it. */
-function findMasterTask({ body: { tasks } }: WorkloadFact): Task | undefined {
-  return tasks[0]?.observer === "master" ? tasks[0] : undefined;
-}
-
-function listMasterKeys(fact: WorkloadFact): readonly string[] {
-  const agent = findMasterTask(fact)?.agent;
-  return agent === undefined ? [] : [agent.id, ...agent.addresses];
 }

@@ -131,7 +131,7 @@ function buildElementCommand(table: FirewallTable, { set, key, data }: FirewallE
 function findSet(table: FirewallTable, name: string): FirewallSet {
   const set = table.sets.find((each) => each.name === name);
   if (set !== undefined) return set;
-  throw new NetError("invalid", { tried: `change table ${tableRef(table)}`, said: `the table has no set ${name}` });
+  throw new NetError("invalid", { tried: `change table ${tableRef(table)}`, reason: `the table has no set ${name}` });
 }
 
 /** Selects elements or records by their owner comment. */

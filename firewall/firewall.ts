@@ -153,7 +153,7 @@ export function checkFirewall(kernel: Kernel, entries: readonly FirewallEntry[],
 function missingEntryError({ table, owner }: FirewallEntry, what: string): NetError {
   return new NetError("not-found", {
     tried: `find the firewall entries of ${describeHolder(ownerComment(owner))}`,
-    said: `table ${tableRef(table)} lacks ${what}`,
+    reason: `table ${tableRef(table)} lacks ${what}`,
     remedy: "start the agent, which restores missing entries, or restart the container",
   });
 }
@@ -234,7 +234,7 @@ function conflictError({ table, owner }: FirewallEntry, holder: OwnedElement): N
     : "if the container is gone, run CNI DEL or GC for it";
   return new NetError("conflict", {
     tried: `assign ${table.describe(holder)} to ${describeHolder(ownerComment(owner))}`,
-    said: `${table.describe(holder)} is already assigned to ${describeHolder(holder.comment)}`,
+    reason: `${table.describe(holder)} is already assigned to ${describeHolder(holder.comment)}`,
     remedy: `stop that container or choose another port or address; ${hint}`,
   });
 }

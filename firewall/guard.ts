@@ -16,7 +16,7 @@ export function findMissingTable(kernel: Kernel, { tables }: NetworkGuard, bridg
 export function missingTableError(network: string, table: string): NetError {
   return new NetError("unavailable", {
     tried: `attach a container to network ${network}`,
-    said: `the agent has not installed the network's rules in nftables table inet ${table}`,
+    reason: `the agent has not installed the network's rules in nftables table inet ${table}`,
     remedy: "try again later; run `dcos-net status` to check that the agent is running",
   });
 }

@@ -280,7 +280,7 @@ function rejectConflictingMapping(first: FirewallElement, second: FirewallElemen
   if (first.data.join() === second.data.join()) return;
   throw new NetError("invalid", {
     tried: `map ${describePort(first)}`,
-    said: `the port is mapped to both container ports ${first.data[1]} and ${second.data[1]}`,
+    reason: `the port is mapped to both container ports ${first.data[1]} and ${second.data[1]}`,
     remedy: "specify each host port only once",
   });
 }

@@ -54,7 +54,7 @@ export function decodePacket(bytes: Uint8Array): Packet {
   if (version !== PACKET_VERSION) {
     throw new NetError("unsupported", {
       tried: "read a gossip packet",
-      said: `the packet has version ${version}; this node sends version ${PACKET_VERSION}`,
+      reason: `the packet has version ${version}; this node sends version ${PACKET_VERSION}`,
       remedy: "run the same release on all nodes",
     });
   }
@@ -98,7 +98,7 @@ export function checkName(name: string): void {
   if (NAME.test(name)) return;
   throw new NetError("invalid", {
     tried: `use ${JSON.stringify(name)} as a node name`,
-    said: "a name must have 1 to 253 characters and contain only letters, digits and . _ - @ :",
+    reason: "a name must have 1 to 253 characters and contain only letters, digits and . _ - @ :",
   });
 }
 
@@ -345,5 +345,5 @@ function addChecked(input: Reader, a: number, b: number): number {
 
 /** Extracts the cause of a {@link decodePacket} error for logging. */
 export function errorCause(error: unknown): string {
-  return error instanceof NetError ? (error.said ?? error.message) : messageOf(error);
+  return error instanceof NetError ? (error.reason ?? error.message) : messageOf(error);
 }

@@ -39,7 +39,7 @@ export function deriveClusterKey(secret: Uint8Array, identity: string | undefine
   if (length < MIN_SECRET) {
     throw new NetError("invalid", {
       tried: "derive the cluster key",
-      said: `the secret has ${length} bytes; the minimum is ${MIN_SECRET}`,
+      reason: `the secret has ${length} bytes; the minimum is ${MIN_SECRET}`,
       remedy: "generate a secret with: head -c 32 /dev/urandom | base64",
     });
   }

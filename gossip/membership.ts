@@ -156,10 +156,10 @@ export class Membership {
     const { members } = this.#options;
     const record = members.get(name) ?? members.remembered().get(name);
     const tried = `forget the node ${name}`;
-    if (record === undefined) throw new NetError("not-found", { tried, said: "no node of that name is known" });
+    if (record === undefined) throw new NetError("not-found", { tried, reason: "no node of that name is known" });
     if (members.get(name) !== undefined && isPresent(record)) {
       const remedy = "stop the node and wait until it is reported as unreachable";
-      throw new NetError("conflict", { tried, said: `the node is ${record.state}`, remedy });
+      throw new NetError("conflict", { tried, reason: `the node is ${record.state}`, remedy });
     }
     this.#accept(withState(record, "forgotten"), "", 0);
   }

@@ -222,7 +222,7 @@ export class Replica {
     if (count <= maxFactsPerOwner && bytes <= maxBytesPerOwner) return;
     throw new NetError("exhausted", {
       tried: `publish ${changes.length} facts`,
-      said: `this node would have ${count} facts of ${bytes} bytes; the limits are ${maxFactsPerOwner} and ${maxBytesPerOwner}`,
+      reason: `this node would have ${count} facts of ${bytes} bytes; the limits are ${maxFactsPerOwner} and ${maxBytesPerOwner}`,
       remedy: "publish fewer facts from this node, or raise the limits on all nodes",
     });
   }
@@ -364,6 +364,6 @@ function isSame(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
 function factTooLargeError(key: string, length: number, value: Uint8Array | undefined): NetError {
   return new NetError("invalid", {
     tried: `publish the fact ${JSON.stringify(key.slice(0, 80))}`,
-    said: `the key has ${length} bytes (allowed: 1 to ${WIRE.key}) and the value has ${value?.length ?? 0} (limit: ${WIRE.value})`,
+    reason: `the key has ${length} bytes (allowed: 1 to ${WIRE.key}) and the value has ${value?.length ?? 0} (limit: ${WIRE.value})`,
   });
 }

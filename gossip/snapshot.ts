@@ -155,13 +155,13 @@ function getLog(input: Reader): SavedLog {
 
 function corruptSnapshotError(path: string, reason: string): NetError {
   const remedy = "move the file aside; the node will resync from its peers";
-  return new NetError("invalid", { tried: `read the snapshot ${path}`, said: reason, remedy });
+  return new NetError("invalid", { tried: `read the snapshot ${path}`, reason, remedy });
 }
 
 function unsupportedFormatError(path: string, format: number): NetError {
   return new NetError("unsupported", {
     tried: `read the snapshot ${path}`,
-    said: `the file has format ${format}; this release supports ${[...FORMATS.keys()].join(" and ")}`,
+    reason: `the file has format ${format}; this release supports ${[...FORMATS.keys()].join(" and ")}`,
     remedy: "run the release that wrote the file, or move the file aside to resync from the other nodes",
   });
 }

@@ -103,5 +103,5 @@ export class StreamSeal {
 }
 
 function streamError(code: "invalid" | "permission" | "unsupported", reason: string): NetError {
-  return new NetError(code, { tried: "read a gossip stream", said: reason });
+  return new NetError(code, { tried: "read a gossip stream", reason });
 }

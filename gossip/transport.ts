@@ -111,7 +111,7 @@ export async function startTransport(options: TransportOptions): Promise<Transpo
     running.stop(false);
     throw new NetError("io", {
       tried: `listen on ${options.listen}, UDP and TCP`,
-      said: messageOf(error),
+      reason: messageOf(error),
       remedy: "find the process that uses the port: ss -lntup",
       cause: error,
     });
@@ -275,7 +275,7 @@ class SocketTransport implements Transport {
     if (this.#loggedHosts.has(host) || this.#loggedHosts.size >= MAX_LOGGED_HOSTS) return;
     this.#loggedHosts.add(host);
     const remedy = "use the same cluster secret, identity and release on all nodes";
-    this.#options.log.warn("gossip from a stranger was refused", { address: from, said: reason, remedy });
+    this.#options.log.warn("gossip from a stranger was refused", { address: from, reason, remedy });
   }
 
   #sendAll(outgoing: readonly Outgoing[]): void {

@@ -207,6 +207,6 @@ export class Reader {
   }
 
   refusal(reason: string): NetError {
-    return new NetError("invalid", { tried: `read a ${this.#label} of ${this.#bytes.length} bytes`, said: reason });
+    return new NetError("invalid", { tried: `read a ${this.#label} of ${this.#bytes.length} bytes`, reason });
   }
 }

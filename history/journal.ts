@@ -57,7 +57,7 @@ export async function applyEdit(files: Files, { path, before, after }: FileEdit)
   const current = readContent(files, path);
   if (current?.equals(after)) return;
   if (Bun.deepEquals(current, before)) return replaceOperatorFile(files, path, after);
-  throw new NetError("conflict", { tried: `change ${path}`, said: "another program changed the file" });
+  throw new NetError("conflict", { tried: `change ${path}`, reason: "another program changed the file" });
 }
 
 /** Returns undefined unless the content is a JSON or YAML object, or is empty. */

@@ -91,7 +91,7 @@ export function unknownWorkloadError(inventory: Inventory, word: string): NetErr
   const closest = findClosestMatch(word.slice(0, MAX_QUOTED_LENGTH), names);
   return new NetError("not-found", {
     tried: `find ${quote(word)}`,
-    said: "no workload has this name, ID or address",
+    reason: "no workload has this name, ID or address",
     remedy: closest === undefined ? "see `dcos-net ps`" : `did you mean ${closest}?`,
   });
 }
@@ -100,7 +100,7 @@ export function ambiguousError(word: string, candidates: readonly string[]): Net
   const more = candidates.length - MAX_CANDIDATES;
   return new NetError("invalid", {
     tried: `find ${quote(word)}`,
-    said: "the name is ambiguous",
+    reason: "the name is ambiguous",
     remedy: `use one of ${candidates.slice(0, MAX_CANDIDATES).join(", ")}${more > 0 ? ` and ${more} more` : ""}`,
   });
 }

@@ -36,7 +36,7 @@ type ErrorFactory = (code: ErrorCode, reason: string, remedy?: string) => NetErr
  * Allocates one address from each range set to `owner`, or no address at all if any set fails. Each set uses the first
  * `requested` address within its ranges, or else a free `preferred` address, or else the next free address in
  * round-robin order. Unlike the reference plugin, this function limits an attachment to one address per set, even if
- * the attachment requests specific addresses. Throws a NetError with the reference plugin's wording in `said`:
+ * the attachment requests specific addresses. Throws a NetError with the reference plugin's wording in `reason`:
  * - `conflict` if the owner already has an address in a set, or a requested address is in use.
  * - `invalid` if a requested address is a gateway or outside all sets.
  * - `exhausted` if a set has no free address.
@@ -50,7 +50,7 @@ export function allocate(
 ): readonly Lease[] {
   const tried = `allocate an address in network ${store.network} for container ${owner.id} interface ${owner.ifname}`;
   const toError: ErrorFactory = (code, reason, remedy) =>
-    new NetError(code, { tried, said: reason, ...(remedy === undefined ? {} : { remedy }) });
+    new NetError(code, { tried, reason, ...(remedy === undefined ? {} : { remedy }) });
   const requests = planRequests(sets, requested, toError).map((request) => ({
     ...request,
     preferredIp: preferred.find((ip) => rangeFor(request.set, ip) !== undefined && !isGateway(request.set, ip)),

@@ -30,7 +30,7 @@ export function encodeLease({ id, ifname }: Owner): string {
   if (/^\S+$/.test(id) && /^\S+$/.test(ifname) && utf8.encode(content).length <= LEASE_LIMIT) return content;
   throw new NetError("invalid", {
     tried: `write a lease for container ${JSON.stringify(id.slice(0, 100))}, interface ${JSON.stringify(ifname.slice(0, 20))}`,
-    said: `the container ID and interface name must be non-empty, contain no whitespace and total at most ${LEASE_LIMIT} bytes`,
+    reason: `the container ID and interface name must be non-empty, contain no whitespace and total at most ${LEASE_LIMIT} bytes`,
   });
 }
 

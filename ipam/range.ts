@@ -176,5 +176,5 @@ function setsOverlap(a: RangeSet, b: RangeSet): boolean {
 }
 
 function configError(reason: string): NetError {
-  return new NetError("invalid", { tried: "use the configured address ranges", said: reason });
+  return new NetError("invalid", { tried: "use the configured address ranges", reason });
 }

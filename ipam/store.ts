@@ -39,7 +39,7 @@ export function openStore(files: Files, options: StoreOptions): LeaseStore {
   if (!/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$/.test(options.network)) {
     throw new NetError("invalid", {
       tried: `open the leases of network ${JSON.stringify(options.network.slice(0, 100))}`,
-      said: "a network name must start with a letter or digit and consist of at most 255 letters, digits, _, . and -",
+      reason: "a network name must start with a letter or digit and consist of at most 255 letters, digits, _, . and -",
     });
   }
   return new LeaseStore(files, options);

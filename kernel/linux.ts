@@ -176,7 +176,7 @@ class LinuxKernel implements Kernel {
       if (present === undefined) {
         throw new NetError("unsupported", {
           tried: `set sysctl ${path} to ${value}`,
-          said: "the kernel has no such sysctl",
+          reason: "the kernel has no such sysctl",
           errno: "ENOENT",
         });
       }
@@ -332,7 +332,7 @@ class LinuxKernel implements Kernel {
   private requireLink(dev: string): Link {
     const link = this.link(dev);
     if (link === undefined)
-      throw new NetError("not-found", { tried: `find link ${dev}`, said: "ENODEV", errno: "ENODEV" });
+      throw new NetError("not-found", { tried: `find link ${dev}`, reason: "ENODEV", errno: "ENODEV" });
     return link;
   }
 
@@ -386,7 +386,7 @@ function operationError(operation: Operation, error: unknown): Error {
   if (!(error instanceof NetError)) return error instanceof Error ? error : new Error(String(error));
   return new NetError(error.code, {
     tried: describeOperation(operation),
-    said: error.message,
+    reason: error.message,
     ...(error.errno === undefined ? {} : { errno: error.errno }),
     cause: error,
   });

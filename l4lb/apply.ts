@@ -190,7 +190,7 @@ export function combineRejections(refused: readonly RejectedService[]): NetError
   const more = refused.length === 1 ? "" : `; ${refused.length - 1} more services were refused`;
   return new NetError("kernel", {
     tried: `set up ${first.service}`,
-    said: `${messageOf(first.error)}${more}`,
+    reason: `${messageOf(first.error)}${more}`,
     cause: first.error,
   });
 }

@@ -37,7 +37,7 @@ export function chooseDataplane(
   }
   throw new NetError("unsupported", {
     tried: "find a data plane for virtual IPs",
-    said: skipped.join("; "),
+    reason: skipped.join("; "),
     remedy: "run `dcos-net preflight`, or set l4lb to off",
   });
 }

@@ -11,7 +11,7 @@ export function createSocketSender(clock: Clock): SendCommand {
     const chunks: Uint8Array[] = [];
     let rest = new TextEncoder().encode(`${command}\n`);
     const fail = (reason: string): void => {
-      reject(new NetError("unavailable", { tried: `query HAProxy at ${socket}`, said: reason }));
+      reject(new NetError("unavailable", { tried: `query HAProxy at ${socket}`, reason }));
     };
     const send = (to: Bun.Socket): void => {
       if (rest.length === 0) return;

@@ -170,7 +170,7 @@ export class Control {
 }
 
 function commandError(tried: string, response: string): NetError {
-  return new NetError("unavailable", { tried, said: response.slice(0, 200) });
+  return new NetError("unavailable", { tried, reason: response.slice(0, 200) });
 }
 
 /** Returns a slot's name in runtime API commands. */

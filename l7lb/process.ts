@@ -106,7 +106,9 @@ export class HaproxyProcess {
       if (hasFailed || clock.monotonic() > deadline) {
         throw new NetError(hasFailed ? "unavailable" : "timeout", {
           tried: `load the HAProxy configuration for pool ${name}`,
-          said: hasFailed ? "the new worker did not start" : `no worker loaded it within ${RELOAD_TIMEOUT_MS / 1000} s`,
+          reason: hasFailed
+            ? "the new worker did not start"
+            : `no worker loaded it within ${RELOAD_TIMEOUT_MS / 1000} s`,
           remedy: "check the HAProxy log with `journalctl -t haproxy`",
         });
       }

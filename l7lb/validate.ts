@@ -109,6 +109,6 @@ async function searchCulprit(pool: Pool, errors: string, checkPool: Check): Prom
   if (part !== undefined && (await checkPool(withoutParts(pool, parts.slice(invalid))))) return { part, error };
   throw new NetError("invalid", {
     tried: "validate the HAProxy configuration",
-    said: error.slice(0, 500) || "the check failed without a message",
+    reason: error.slice(0, 500) || "the check failed without a message",
   });
 }

@@ -90,7 +90,7 @@ function buildRecord(files: Files, options: RunOptions, paths: ContainerLayout):
     const names = readdirSync(node.cniDir).flatMap((file) => /^(.*)-net\.conflist$/.exec(file)?.[1] ?? []);
     throw new NetError("not-found", {
       tried: `attach ${name} to overlay ${overlay}`,
-      said: `no such overlay on host ${node.name} (overlays: ${names.join(", ") || "none"})`,
+      reason: `no such overlay on host ${node.name} (overlays: ${names.join(", ") || "none"})`,
       remedy: "select an existing overlay with --overlay",
     });
   }
@@ -160,8 +160,8 @@ export function findProgram(command: readonly string[], layout: LabLayout): stri
   throw new NetError("not-found", {
     tried: `run ${JSON.stringify(name)}`,
     ...(name.includes("/")
-      ? { said: "no executable file exists at this path", remedy: "check the path and the file's permissions" }
-      : { said: "the command is not on PATH", remedy: "specify the full path" }),
+      ? { reason: "no executable file exists at this path", remedy: "check the path and the file's permissions" }
+      : { reason: "the command is not on PATH", remedy: "specify the full path" }),
   });
 }
 
@@ -195,7 +195,7 @@ async function removeContainer(
   if (!(await terminateProcesses(() => listProcessesIn(inside), GRACE_MS))) {
     throw new NetError("busy", {
       tried: `stop container ${record.name}`,
-      said: "the container's processes did not exit",
+      reason: "the container's processes did not exit",
       remedy: "kill the processes, then try again",
     });
   }
@@ -222,7 +222,7 @@ export function findContainer(files: Files, lab: Lab, name: string): ContainerRe
   const names = all.map((record) => record.name).join(", ");
   throw new NetError("not-found", {
     tried: `find container ${name} of lab ${lab.layout.name}`,
-    said: names === "" ? "the lab has no containers" : `no such container (containers: ${names})`,
+    reason: names === "" ? "the lab has no containers" : `no such container (containers: ${names})`,
     remedy: "list containers with `dcos-net lab status`, or start one with `dcos-net lab run`",
   });
 }
@@ -232,7 +232,7 @@ function rejectDuplicateName(files: Files, lab: Lab, name: string): void {
   if (other === undefined) return;
   throw new NetError("already-exists", {
     tried: `start container ${name}`,
-    said: `host ${other.node} already has a container with this name`,
+    reason: `host ${other.node} already has a container with this name`,
     remedy: `stop it with \`dcos-net lab stop --name ${name}\`, or choose another name`,
   });
 }

@@ -54,7 +54,7 @@ export function requireDocker(): void {
   if (missing.length === 0) return;
   throw new NetError("unavailable", {
     tried: "start a Docker engine on every host",
-    said: `these programs are not installed: ${missing.join(", ")}`,
+    reason: `these programs are not installed: ${missing.join(", ")}`,
     remedy: "install Docker; the Debian package is docker.io, and Debian 13 also needs docker-cli",
   });
 }
@@ -135,7 +135,7 @@ async function waitForEngine(
   const logTail = (readLastLines(`${paths.docker}/dockerd.log`, 3) ?? []).join(" | ");
   throw new NetError("unavailable", {
     tried: `start the Docker engine of host ${paths.name}`,
-    said: `the overlay networks were not created; last log lines: ${logTail}`,
+    reason: `the overlay networks were not created; last log lines: ${logTail}`,
     remedy: "run `dcos-net preflight` to check this machine's requirements",
   });
 }

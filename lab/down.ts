@@ -27,7 +27,7 @@ export async function labDown(context: LabContext, name: string): Promise<LabCle
   if (!present.includes(name)) {
     const reason = present.length === 0 ? "no lab is up" : `no such lab (existing labs: ${present.join(", ")})`;
     const remedy = present.length === 0 ? "no cleanup is needed" : "select a lab with --lab";
-    throw new NetError("not-found", { tried: `remove lab ${name}`, said: reason, remedy });
+    throw new NetError("not-found", { tried: `remove lab ${name}`, reason, remedy });
   }
   return withLabLock(context, layout, async () => {
     const namespaces = listMountsBelow(layout.dir);
@@ -50,7 +50,7 @@ function rejectHiddenLab({ files }: LabContext, layout: LabLayout, name: string)
     .find((candidate) => isAlive(candidate) && listMountsBelow(layout.dir, candidate.pid).length > 0);
   if (agent === undefined) return;
   const remedy = `run \`nsenter --mount --target ${agent.pid} dcos-net lab down --lab ${name}\``;
-  throw new NetError("busy", { tried: `remove lab ${name}`, said: "it runs in another mount namespace", remedy });
+  throw new NetError("busy", { tried: `remove lab ${name}`, reason: "it runs in another mount namespace", remedy });
 }
 
 async function terminateLabProcesses(namespaces: readonly string[], name: string): Promise<number> {
@@ -62,7 +62,7 @@ async function terminateLabProcesses(namespaces: readonly string[], name: string
   const survivors = listProcessesIn(identities).map(({ pid }) => pid);
   throw new NetError("busy", {
     tried: `remove lab ${name}`,
-    said: `these processes did not exit: ${survivors.join(", ")}`,
+    reason: `these processes did not exit: ${survivors.join(", ")}`,
     remedy: "kill the processes, then try again",
   });
 }

@@ -36,7 +36,7 @@ export async function resolveUrl(server: string, url: URL): Promise<URL> {
   }
   throw new NetError("not-found", {
     tried: `resolve ${url.hostname} using ${server}`,
-    said: errors.join("; "),
+    reason: errors.join("; "),
     remedy: "see `dcos-net dns query`",
   });
 }
@@ -73,7 +73,7 @@ export async function fetchOnce(
       if (performance.now() >= deadline || readString(error, "code") !== "ECONNREFUSED") {
         throw new NetError("unavailable", {
           tried: `fetch ${url.href}`,
-          said: messageOf(error),
+          reason: messageOf(error),
           remedy: "run `dcos-net lab status` to list the running containers",
           cause: error,
         });

@@ -44,7 +44,7 @@ export function openLab(root: string, name: string): Lab {
   if (!present.includes(name)) {
     throw new NetError("not-found", {
       tried: `find lab ${name}`,
-      said: present.length === 0 ? "no lab is up" : `no such lab (existing labs: ${present.join(", ")})`,
+      reason: present.length === 0 ? "no lab is up" : `no such lab (existing labs: ${present.join(", ")})`,
       remedy: `start the lab with \`dcos-net lab up --lab ${name}\``,
     });
   }
@@ -52,7 +52,7 @@ export function openLab(root: string, name: string): Lab {
   if (record === undefined) {
     throw new NetError("unavailable", {
       tried: `use lab ${name}`,
-      said: "the lab did not finish starting",
+      reason: "the lab did not finish starting",
       remedy: `remove it with \`dcos-net lab down --lab ${name}\``,
     });
   }
@@ -71,7 +71,7 @@ export function findLabNode(lab: Lab, name: string): NodeLayout {
   const remedy = "select a host with --node";
   throw new NetError("not-found", {
     tried: `find host ${name} of lab ${lab.layout.name}`,
-    said: `no such host (hosts: ${names})`,
+    reason: `no such host (hosts: ${names})`,
     remedy,
   });
 }
@@ -86,7 +86,7 @@ export async function inNamespace<T>(
   if (netns === undefined) {
     throw new NetError("not-found", {
       tried: `enter the network namespace ${path}`,
-      said: "the namespace does not exist, or the lab runs in another mount namespace",
+      reason: "the namespace does not exist, or the lab runs in another mount namespace",
       remedy:
         "run the command where you started the lab; if it fails there too, run `dcos-net lab down` and start again",
     });

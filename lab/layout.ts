@@ -65,7 +65,7 @@ export function checkName(kind: "lab" | "container", name: string): string {
   if (/^[a-z0-9][a-z0-9-]{0,30}$/.test(name)) return name;
   throw new NetError("invalid", {
     tried: `use ${JSON.stringify(name.slice(0, 60))} as the name of a ${kind}`,
-    said: "a name must have 1 to 31 lowercase letters, digits or hyphens and start with a letter or digit",
+    reason: "a name must have 1 to 31 lowercase letters, digits or hyphens and start with a letter or digit",
     remedy: "use a name such as web-1",
   });
 }

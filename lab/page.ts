@@ -29,7 +29,7 @@ export async function serveLabPage(
     const remedy = "run `dcos-net lab status` to check that the agent is running";
     throw new NetError("unavailable", {
       tried: "connect to the host's agent",
-      said: "the agent does not respond",
+      reason: "the agent does not respond",
       remedy,
       cause,
     });

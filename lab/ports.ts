@@ -29,7 +29,7 @@ function parsePort(digits: string, text: string): number {
 function invalidMappingError(text: string, reason: string): NetError {
   return new NetError("invalid", {
     tried: `publish ${JSON.stringify(text.slice(0, 100))}`,
-    said: reason,
+    reason,
     remedy: "use a value such as 8080:80, 127.0.0.1:5353:53/udp or [fd77::1]:8080:80",
   });
 }

@@ -51,7 +51,7 @@ export function buildPluginConfigs(
   if (!Array.isArray(list.plugins) || list.plugins.length === 0) {
     throw new NetError("invalid", {
       tried: `use ${source}`,
-      said: "the file is not a network configuration list",
+      reason: "the file is not a network configuration list",
       remedy: "delete the file so that the agent regenerates it",
     });
   }
@@ -113,7 +113,7 @@ async function callPlugin(
   if (child.exitCode === 0) return output;
   throw new NetError("unavailable", {
     tried: `run CNI ${verb} with plugin ${config.type} for container ${containerId}`,
-    said:
+    reason:
       parsePluginError(output) ??
       (errors.trim() || `the plugin exited with ${child.signalCode ?? `status ${child.exitCode}`}`),
   });

@@ -50,7 +50,7 @@ export function buildLabNodes(count: number, underlay: Underlay): LabNode[] {
   if (!Number.isInteger(count) || count < 1 || count > Math.min(MAX_NODES, LAST_NODE_ADDRESS)) {
     throw new NetError("invalid", {
       tried: `create a lab with ${count} hosts`,
-      said: `a lab must have 1 to ${MAX_NODES} hosts`,
+      reason: `a lab must have 1 to ${MAX_NODES} hosts`,
       remedy: "set --nodes to a number in this range",
     });
   }
@@ -94,7 +94,7 @@ export function parseOverlay(spec: string): LabOverlay {
 function invalidOverlayError(spec: string, reason: string): NetError {
   return new NetError("invalid", {
     tried: `read overlay ${JSON.stringify(spec.slice(0, 100))}`,
-    said: reason,
+    reason,
     remedy: "use a value such as dev=10.90.0.0/16,fd01:90::/64,isolated",
   });
 }
@@ -134,13 +134,13 @@ export function checkMasters(hosts: number, { masters, zooKeeper }: LabCluster):
   if (masters > hosts)
     throw new NetError("invalid", {
       tried,
-      said: "the lab would have more masters than hosts",
+      reason: "the lab would have more masters than hosts",
       remedy: "increase --nodes",
     });
   if (masters === 1 || zooKeeper) return;
   throw new NetError("invalid", {
     tried,
-    said: "the file store supports only one master",
+    reason: "the file store supports only one master",
     remedy: "add --zk to store allocations in ZooKeeper",
   });
 }

@@ -181,7 +181,7 @@ function reserveLabName({ files, root }: LabContext, layout: LabLayout): void {
       if (code !== "EEXIST") throw error;
       throw new NetError("already-exists", {
         tried: `bring up lab ${layout.name}`,
-        said: `${layout.dir} exists, so a lab with this name is running or partially created`,
+        reason: `${layout.dir} exists, so a lab with this name is running or partially created`,
         remedy: `take it down with \`dcos-net lab down --lab ${layout.name}\`, or choose another name with --lab`,
       });
     }
@@ -253,7 +253,7 @@ async function waitForConvergence(
       const limit = `the agent did not become healthy within ${MAX_STEP_MS / 1000} s`;
       const [problem] = status === undefined ? [] : inspectHealth(files, status, paths.runDir).news;
       if (problem === undefined) throw agentFailure(paths, limit);
-      throw new NetError("unavailable", { tried: `start host ${paths.name}`, said: `${limit}: ${problem}` });
+      throw new NetError("unavailable", { tried: `start host ${paths.name}`, reason: `${limit}: ${problem}` });
     }
     await Bun.sleep(POLL_MS);
   }
@@ -262,7 +262,7 @@ async function waitForConvergence(
 function agentFailure(paths: NodeLayout, what: string): NetError {
   return new NetError("unavailable", {
     tried: `start host ${paths.name}`,
-    said: `${what}; last log lines: ${readLogTail(paths.agentLog)}`,
+    reason: `${what}; last log lines: ${readLogTail(paths.agentLog)}`,
     remedy: "run `dcos-net preflight` to check this machine's requirements",
   });
 }

@@ -31,7 +31,7 @@ export function requireZooKeeper(): void {
   const remedy = `apt-get install --no-install-recommends ${missing.join(" ")}`;
   throw new NetError("unavailable", {
     tried: "start ZooKeeper",
-    said: `these packages are not installed: ${missing.join(", ")}`,
+    reason: `these packages are not installed: ${missing.join(", ")}`,
     remedy,
   });
 }
@@ -75,7 +75,7 @@ async function waitUntilListening(started: ProcessId | undefined, dir: string): 
   const logTail = (readLastLines(`${dir}/zookeeper.log`, 3) ?? []).join(" | ");
   throw new NetError("unavailable", {
     tried: "start ZooKeeper",
-    said: `the server is not listening; last log lines: ${logTail}`,
+    reason: `the server is not listening; last log lines: ${logTail}`,
     remedy: "check that `java -version` works",
   });
 }

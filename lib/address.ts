@@ -223,7 +223,7 @@ function firstValue({ ip, length }: Prefix): bigint {
 function parseError(kind: string, text: string, expected: string): NetError {
   return new NetError("invalid", {
     tried: `read ${JSON.stringify(text.slice(0, 100))} as ${kind}`,
-    said: `not a valid ${kind}`,
+    reason: `not a valid ${kind}`,
     remedy: `use ${expected}`,
   });
 }

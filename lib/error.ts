@@ -22,8 +22,8 @@ export type ErrorCode = (typeof ERROR_CODES)[number];
 export interface NetErrorDetails {
   /** The failed operation, as a verb phrase: `add route 10.0.0.0/8 via 10.1.0.1`. */
   readonly tried: string;
-  /** The cause, such as an errno name or kernel message. The field name `said` is part of the API. */
-  readonly said?: string;
+  /** The cause, such as an errno name or kernel message. In JSON, this field is `said`. */
+  readonly reason?: string;
   /** The suggested fix, as an imperative. */
   readonly remedy?: string;
   /** The errno name, such as `EEXIST`, if a system call or kernel request failed. */
@@ -35,7 +35,7 @@ export interface NetErrorDetails {
 export class NetError extends Error {
   readonly code: ErrorCode;
   readonly tried: string;
-  readonly said: string | undefined;
+  readonly reason: string | undefined;
   readonly remedy: string | undefined;
   readonly errno: string | undefined;
 
@@ -44,13 +44,13 @@ export class NetError extends Error {
     this.name = "NetError";
     this.code = code;
     this.tried = details.tried;
-    this.said = details.said;
+    this.reason = details.reason;
     this.remedy = details.remedy;
     this.errno = details.errno;
   }
 }
 
-function formatMessage({ tried, said: reason, remedy }: NetErrorDetails): string {
+function formatMessage({ tried, reason, remedy }: NetErrorDetails): string {
   const first = reason === undefined ? `cannot ${tried}` : `cannot ${tried}: ${reason}`;
   return remedy === undefined ? first : `${first}; ${remedy}`;
 }
@@ -78,7 +78,7 @@ export function asNetError(error: unknown): NetError {
 
 /** Returns `error` if it is a NetError, and otherwise wraps it as a failure of the operation `tried`. */
 export function wrapError(error: unknown, code: ErrorCode, tried: string): NetError {
-  return error instanceof NetError ? error : new NetError(code, { tried, said: messageOf(error), cause: error });
+  return error instanceof NetError ? error : new NetError(code, { tried, reason: messageOf(error), cause: error });
 }
 
 /** Returns the result of a synchronous `action`, or `fallback` if the action throws. */

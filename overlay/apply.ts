@@ -509,7 +509,7 @@ function summarizeFailures(failures: readonly FailedStep[], vxlanPort: number): 
   const more = failures.length > 1 ? ` (and ${failures.length - 1} more steps failed)` : "";
   return new NetError("kernel", {
     tried: `configure the overlay at step ${first?.what ?? ""}`,
-    said: `${messageOf(first?.error)}${more}`,
+    reason: `${messageOf(first?.error)}${more}`,
     // The kernel binds the port when the VXLAN link comes up.
     remedy: failures.some(({ error, operation }) => operation?.do.startsWith("link.") && hasErrno(error, "EADDRINUSE"))
       ? `find the program or VXLAN link that uses UDP port ${vxlanPort} with \`ss -ulpn sport = :${vxlanPort}\`, and stop or remove it; the agent retries automatically`

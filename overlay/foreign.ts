@@ -79,7 +79,7 @@ export function findForeignLeases(files: Files, dataDir: string | undefined, { n
 export function foreignNetworkError(found: readonly string[]): NetError {
   return new NetError("conflict", {
     tried: "configure the overlay",
-    said: `another program manages a conflicting network on this node: ${found.join("; ")}`,
+    reason: `another program manages a conflicting network on this node: ${found.join("; ")}`,
     remedy:
       "run `dcos-net migrate plan` to migrate a DC/OS node with its addresses, or remove the listed resources " +
       "if no container needs them; nothing was changed",

@@ -31,7 +31,7 @@ export function collectDesiredStateInput(
 function unknownNode(name: string): NetError {
   return new NetError("not-found", {
     tried: `find node ${JSON.stringify(name)} in the cluster`,
-    said: "the cluster has no node of that name",
+    reason: "the cluster has no node of that name",
     remedy: "add this host to the nodes file, or start the agent with the name listed in that file",
   });
 }

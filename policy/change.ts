@@ -30,5 +30,5 @@ export function diffPolicy(before: Policy | undefined, after: Policy | undefined
 export function unknownPolicyError(tried: string, name: string, names: readonly string[]): NetError {
   const closest = findClosestMatch(name, names);
   const remedy = closest === undefined ? "list the policies with `dcos-net policy ls`" : `did you mean ${closest}?`;
-  return new NetError("not-found", { tried, said: `there is no policy ${JSON.stringify(name)}`, remedy });
+  return new NetError("not-found", { tried, reason: `there is no policy ${JSON.stringify(name)}`, remedy });
 }

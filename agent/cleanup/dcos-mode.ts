@@ -7,7 +7,7 @@ export function rejectInDcosMode(config: Config, tried: string): void {
   if (profileOf(config).service) return;
   throw new NetError("conflict", {
     tried,
-    said: "this host runs in the DC/OS mode, and DC/OS needs the network resources that the agent maintains",
+    reason: "this host runs in the DC/OS mode, and DC/OS needs the network resources that the agent maintains",
     remedy: "run `dcos-net migrate undo` to return them to the DC/OS daemon; nothing was changed",
   });
 }

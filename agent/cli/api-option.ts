@@ -88,13 +88,13 @@ export function queryAgentPages<P extends { readonly next?: string }, T>(
 /** Makes an invalid request a usage error, and explains a route that the agent lacks. */
 export function toCliError(error: unknown): unknown {
   if (!(error instanceof NetError)) return error;
-  const { code, tried, said: reason, remedy } = error;
-  if (code === "invalid")
-    return new UsageError(code, { tried, ...(reason && { said: reason }), ...(remedy && { remedy }) });
+  const { code, tried, reason, remedy } = error;
+  if (code === "invalid") return new UsageError(code, { tried, ...(reason && { reason }), ...(remedy && { remedy }) });
   if (!isUnknownPath(error)) return error;
   return new NetError("unsupported", {
     tried: "query this node's agent",
-    said: "the agent does not support this request, because its cluster is static (a nodes file) or its version differs from this command's",
+    reason:
+      "the agent does not support this request, because its cluster is static (a nodes file) or its version differs from this command's",
     remedy: "in a static cluster, use `dcos-net overlay peers` to list nodes and `dcos-net status` to check this node",
   });
 }
@@ -106,7 +106,7 @@ export function resolveApiAddress(app: App, { api }: ApiOptions): ApiAddress {
   if (api_address !== "") return { address: api_address, port: api_port };
   throw new NetError("unavailable", {
     tried: "query the agent",
-    said: "the API is disabled (setting api_address)",
+    reason: "the API is disabled (setting api_address)",
     remedy: "enable it: `dcos-net config set api_address 127.0.0.1`",
   });
 }
@@ -120,7 +120,7 @@ function parseApiAddress(text: string): ApiAddress {
   if (tryParseIp(address)?.family === expectedFamily && port >= 1 && port <= 65_535) return { address, port };
   throw new NetError("invalid", {
     tried: `use ${JSON.stringify(text.slice(0, 100))} as the API address`,
-    said: "expected an IP address and a port",
+    reason: "expected an IP address and a port",
     remedy: "use the format 127.0.0.1:62080 or [::1]:62080",
   });
 }

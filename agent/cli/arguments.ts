@@ -17,7 +17,8 @@ export function resolveNodeId(selector: string, nodes: readonly Pick<NodeEntry, 
   const hint = suggestion === undefined ? "" : `, did you mean ${JSON.stringify(suggestion)}?`;
   throw new NetError("not-found", {
     tried: `find node ${JSON.stringify(selector)}`,
-    said: named.length > 1 ? `several nodes have this name: ${named.join(", ")}` : `no node has this ID or name${hint}`,
+    reason:
+      named.length > 1 ? `several nodes have this name: ${named.join(", ")}` : `no node has this ID or name${hint}`,
     remedy: "run `dcos-net node ls` to list the IDs",
   });
 }

@@ -49,7 +49,7 @@ function checkNodesFile({ config, files, log }: CheckContext): void {
   if (secretFile === "" && path === CORE_SETTINGS.nodes_file.fallback && files.stat(path) === undefined) {
     throw new NetError("not-found", {
       tried: "find this host's cluster",
-      said: "the host has not been set up",
+      reason: "the host has not been set up",
       remedy: `run \`dcos-net init\` or \`dcos-net join\`; for a static cluster, create ${path}`,
     });
   }
@@ -90,5 +90,5 @@ function checkGossipEndpoint({ config, kernel, files, log }: CheckContext): void
 }
 
 function settingError(key: Key, reason: string): NetError {
-  return new NetError("invalid", { tried: `use the setting ${key}`, said: reason });
+  return new NetError("invalid", { tried: `use the setting ${key}`, reason });
 }

@@ -16,7 +16,7 @@ export function parseExhibitorUrl(text: string): URL {
   if (url !== null && (url.protocol === "http:" || url.protocol === "https:")) return url;
   throw new NetError("invalid", {
     tried: "use the setting dcos_exhibitor",
-    said: "the value is not an HTTP or HTTPS URL",
+    reason: "the value is not an HTTP or HTTPS URL",
     remedy: "use a URL such as http://10.0.0.1:8181/exhibitor/v1/cluster/status",
   });
 }
@@ -41,7 +41,7 @@ export async function readExhibitorMasters(
   } catch (cause) {
     throw new NetError("unavailable", {
       tried: `read the DC/OS masters from ${url.origin}${url.pathname}`,
-      said: (cause instanceof NetError && cause.said) || messageOf(cause),
+      reason: (cause instanceof NetError && cause.reason) || messageOf(cause),
       remedy: "check that Exhibitor is running on the masters and that this host can reach the URL",
       cause,
     });

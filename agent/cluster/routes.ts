@@ -40,7 +40,7 @@ export function clusterRoutes(state: ApiState): Route[] {
     ),
     watchable(
       "/v1/facts",
-      withPrivateLabels(({ query, caller }) => ok(buildFactPage(state, query, caller.hasWriteAccess()))),
+      withPrivateLabels(({ query }) => ok(buildFactPage(state, query))),
     ),
   ];
 }

@@ -13,7 +13,7 @@ export function readConfigSources(option: string | undefined, env: ConfigSources
   if (text === undefined && explicitFile !== undefined) {
     throw new NetError("not-found", {
       tried: `read configuration file ${explicitFile}`,
-      said: "the file does not exist",
+      reason: "the file does not exist",
       remedy: `create the file, or select another one with ${option === undefined ? CONFIG_VARIABLE : "--config"}`,
     });
   }

@@ -63,7 +63,7 @@ export function readConfig(schema: Schema, sources: ConfigSources): Settings {
 export function requireValid(settings: Settings): Settings {
   const { problems } = settings;
   if (problems.length === 0) return settings;
-  throw new NetError("invalid", { tried: "read the configuration", said: problems.join("; "), remedy: REMEDY });
+  throw new NetError("invalid", { tried: "read the configuration", reason: problems.join("; "), remedy: REMEDY });
 }
 
 /** Returns the defaults with the overrides in `env`, without reading a configuration file. */

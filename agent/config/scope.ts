@@ -19,14 +19,14 @@ export function listClusterKeys(schema: Schema): Key[] {
 export function requireClusterKey(schema: Schema, key: string, tried: string): Key {
   const managed = isKey(schema, key) ? schema[key].managed : undefined;
   if (managed !== undefined)
-    throw new NetError("invalid", { tried, said: `${key} is managed by ${managed.by}`, remedy: managed.remedy });
+    throw new NetError("invalid", { tried, reason: `${key} is managed by ${managed.by}`, remedy: managed.remedy });
   if (isKey(schema, key) && schema[key].scope !== undefined) return key;
   const reason = isKey(schema, key)
     ? `${key} is a per-node setting, so you must run \`dcos-net config set\` on each node`
     : `unknown setting ${JSON.stringify(key)}${suggestKey(schema, key)}`;
   throw new NetError("invalid", {
     tried,
-    said: reason,
+    reason,
     remedy: `the cluster-wide settings are ${listClusterKeys(schema).join(", ")}`,
   });
 }

@@ -14,7 +14,7 @@ export type RawSettings = Readonly<Record<string, unknown>>;
 export function parseSettingsText(content: Content, path: string): RawSettings {
   const value = content === undefined ? {} : (parseFileContent(content, path) ?? {});
   if (isObject(value)) return value;
-  throw new NetError("invalid", { tried: `read ${path}`, said: "the file must contain keys with values" });
+  throw new NetError("invalid", { tried: `read ${path}`, reason: "the file must contain keys with values" });
 }
 
 /** Returns the file's content with the changes. The other keys, their order, the layout and YAML comments stay. */
@@ -34,7 +34,7 @@ export function editSettingsText(content: Content, path: string, changes: RawSet
   if (isJson) return formatJson(wanted);
   throw new NetError("unsupported", {
     tried: `change ${path}`,
-    said: "the change cannot be made without rewriting other parts of the file",
+    reason: "the change cannot be made without rewriting other parts of the file",
     remedy: "replace the file's YAML aliases with their values and its tabs with spaces",
   });
 }

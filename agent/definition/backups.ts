@@ -60,10 +60,10 @@ export async function restoreStagedBackup(
 
 function notSyncedError(tried: string): NetError {
   const remedy = "check `dcos-net status` and try again, or use another node";
-  return new NetError("busy", { tried, said: "this node does not have the complete cluster definition yet", remedy });
+  return new NetError("busy", { tried, reason: "this node does not have the complete cluster definition yet", remedy });
 }
 
 function staticClusterError(tried: string): NetError {
   const remedy = "copy the nodes file, and save pools with `dcos-net pool show NAME`";
-  return new NetError("conflict", { tried, said: "a static cluster is defined by its nodes file", remedy });
+  return new NetError("conflict", { tried, reason: "a static cluster is defined by its nodes file", remedy });
 }

@@ -39,7 +39,7 @@ export async function acceptConflict(source: ChangeSource, body: unknown): Promi
   await change.admit();
   const conflict = listConflicts(source.definition).find(({ subject, key }) => subject === type && key === name);
   if (conflict === undefined)
-    throw new NetError("not-found", { tried, said: "it has no conflict", remedy: "see `dcos-net conflict ls`" });
+    throw new NetError("not-found", { tried, reason: "it has no conflict", remedy: "see `dcos-net conflict ls`" });
   await change.store(conflict.subject, () => [name]);
   return { receipt: await change.confirm() };
 }

@@ -2,16 +2,16 @@ import { messageOf, NetError } from "../../lib/error.ts";
 
 /** An error message with an optional suggested fix. */
 export interface ErrorSummary {
-  readonly said: string;
+  readonly reason: string;
   readonly remedy?: string;
 }
 
 /** Splits an error into its message and suggested fix, which findings display separately. */
 export function summarizeError(error: unknown): ErrorSummary {
-  if (!(error instanceof NetError)) return { said: messageOf(error) };
-  const { tried, said: reason, remedy } = error;
+  if (!(error instanceof NetError)) return { reason: messageOf(error) };
+  const { tried, reason, remedy } = error;
   return {
-    said: reason === undefined ? `cannot ${tried}` : `cannot ${tried}: ${reason}`,
+    reason: reason === undefined ? `cannot ${tried}` : `cannot ${tried}: ${reason}`,
     ...(remedy !== undefined && { remedy }),
   };
 }

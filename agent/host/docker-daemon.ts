@@ -58,7 +58,7 @@ function parseFile(path: string, text: string | undefined): Readonly<Record<stri
   } catch (error) {
     throw new NetError("invalid", {
       tried: `read Docker's defaults in ${path}`,
-      said: messageOf(error),
+      reason: messageOf(error),
       remedy: "correct the file",
     });
   }

@@ -34,7 +34,7 @@ export async function lookUpHost(host: LookupHost, hostname: string): Promise<st
     return (await selectFamily(remote, host.config)).slice(0, MAX_ADDRESSES);
   } catch (cause) {
     const remedy = "check the hostname, or use an IP address";
-    throw new NetError("unavailable", { tried: `resolve ${hostname}`, said: messageOf(cause), remedy, cause });
+    throw new NetError("unavailable", { tried: `resolve ${hostname}`, reason: messageOf(cause), remedy, cause });
   }
 }
 

@@ -68,7 +68,7 @@ function connectNamespace(host: Kernel, inner: Kernel, netns: Netns, spec: Names
   const { link, network, bridge: name, mtu, ips } = spec;
   const bridge = host.link(name);
   if (bridge === undefined)
-    throw new NetError("not-found", { tried: `attach ${link}`, said: `bridge ${name} does not exist` });
+    throw new NetError("not-found", { tried: `attach ${link}`, reason: `bridge ${name} does not exist` });
   const plugin = asObject({ bridge: name, hairpinMode: true }, "");
   const config = readBridgeConfig(plugin, readRuntimeRequest(plugin), "");
   // A stable MAC address keeps the host's neighbor entry valid across restarts.

@@ -15,7 +15,7 @@ export function executable(): string {
   if (Bun.isStandaloneExecutable && existsSync(path)) return path;
   throw new NetError("unsupported", {
     tried: "find the dcos-net executable",
-    said: Bun.isStandaloneExecutable ? `${path} no longer exists` : "dcos-net is running from source",
+    reason: Bun.isStandaloneExecutable ? `${path} no longer exists` : "dcos-net is running from source",
     remedy: "build it with `make build` and run dist/dcos-net",
   });
 }
@@ -45,5 +45,5 @@ export function identifyBuild(): number[] {
 /** Throws a NetError `permission` unless the program runs as root. */
 export function requireRoot(tried: string): void {
   if (process.getuid?.() === 0) return;
-  throw new NetError("permission", { tried, said: "this needs root", remedy: "run it with sudo" });
+  throw new NetError("permission", { tried, reason: "this needs root", remedy: "run it with sudo" });
 }

@@ -26,7 +26,7 @@ export function findSystemProgram(name: string): { readonly program: string; rea
   const program = Bun.which(name, { PATH: path });
   if (program !== null) return { program, env: { PATH: path, LC_ALL: "C" } };
   const remedy = `install ${name}`;
-  throw new NetError("not-found", { tried: `run ${name}`, said: "the program is not installed", remedy });
+  throw new NetError("not-found", { tried: `run ${name}`, reason: "the program is not installed", remedy });
 }
 
 export const runSystemProgram: SystemProgramRunner = async (name, args) => {
@@ -39,7 +39,7 @@ export const runSystemProgram: SystemProgramRunner = async (name, args) => {
   return withTimeLimit(TIMEOUT_MS, result, systemClock, () => {
     child.kill("SIGKILL");
     child.unref();
-    return Promise.reject(new NetError("timeout", { tried, said: `timed out after ${TIMEOUT_MS / 1000} s` }));
+    return Promise.reject(new NetError("timeout", { tried, reason: `timed out after ${TIMEOUT_MS / 1000} s` }));
   });
 };
 
@@ -51,7 +51,7 @@ function spawn(
   try {
     return Bun.spawn(command, { cwd: "/", env, stdio: ["ignore", "pipe", "pipe"] });
   } catch (error) {
-    throw new NetError("io", { tried, said: messageOf(error), cause: error });
+    throw new NetError("io", { tried, reason: messageOf(error), cause: error });
   }
 }
 

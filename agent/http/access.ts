@@ -31,7 +31,7 @@ export function isForwarded(headers: Headers): boolean {
 /** Throws an HttpError 403 unless the client has write access. */
 export function authorizeWrite({ headers }: HttpRequest, peer: Peer | undefined, access: Access, tried: string): void {
   const refuse = (reason: string, remedy: string): never => {
-    throw new HttpError(403, "permission", { tried, said: reason, remedy });
+    throw new HttpError(403, "permission", { tried, reason, remedy });
   };
   const host = headers.get("host") ?? "";
   // Prevent cross-site request forgery.
@@ -63,7 +63,7 @@ export function rawConfigurationError(tried: string, pool: string): HttpError {
 export function privateDataError(tried: string, reason: string): HttpError {
   return new HttpError(403, "permission", {
     tried,
-    said: `write access is required, because ${reason}`,
+    reason: `write access is required, because ${reason}`,
     remedy: "run the command on the node as root, or add the user to api_users",
   });
 }

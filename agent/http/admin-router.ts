@@ -51,7 +51,7 @@ export function authorizeHost(request: HttpRequest, path: string, peer: Peer | u
   if ((request.method === "GET" || request.method === "HEAD") && isDaemonPath(path)) return;
   throw new HttpError(403, "permission", {
     tried: `${request.method} ${path.slice(0, 100)}`,
-    said: "only the read-only routes of the DC/OS daemon are available through a proxy",
+    reason: "only the read-only routes of the DC/OS daemon are available through a proxy",
     remedy: "send the request directly from the node, or add the proxy's hostname to api_names",
   });
 }

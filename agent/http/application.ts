@@ -139,7 +139,7 @@ function findRoute(routes: readonly Route[], { request, path, tried }: Exchange)
   if (matching.length === 0) {
     throw new HttpError(404, "not-found", {
       tried,
-      said: UNKNOWN_PATH,
+      reason: UNKNOWN_PATH,
       remedy: "use GET / to list the routes",
     });
   }
@@ -147,18 +147,18 @@ function findRoute(routes: readonly Route[], { request, path, tried }: Exchange)
   const route = matching.find((each) => each.method === method);
   if (route !== undefined) return route;
   const allow = matching.flatMap((each) => (each.method === "GET" ? ["GET", "HEAD"] : [each.method])).join(", ");
-  const refused = { tried, said: `the method must be ${allow}`, remedy: "use GET / to list the routes" };
+  const refused = { tried, reason: `the method must be ${allow}`, remedy: "use GET / to list the routes" };
   throw new HttpError(405, "unsupported", refused, { Allow: allow });
 }
 
 function bodyTimeoutError(tried: string): NetError {
   const reason = `the request body was not received within ${BODY_TIMEOUT_MS / 1000} s`;
-  return new HttpError(408, "timeout", { tried, said: reason, remedy: "check Content-Length and send the full body" });
+  return new HttpError(408, "timeout", { tried, reason, remedy: "check Content-Length and send the full body" });
 }
 
 function responseTimeoutError(tried: string): NetError {
   const reason = `the operation timed out after ${RESPONSE_TIMEOUT_MS / 1000} s but may still complete`;
-  return new NetError("timeout", { tried, said: reason, remedy: "check the result before retrying" });
+  return new NetError("timeout", { tried, reason, remedy: "check the result before retrying" });
 }
 
 function handleError(error: unknown, { tried }: Exchange, log: Log): ErrorResponse {

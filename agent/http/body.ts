@@ -31,7 +31,7 @@ export async function readJson(request: HttpRequest, tried: string): Promise<unk
     return JSON.parse(text);
   } catch (error) {
     const remedy = "send UTF-8 JSON with keys and strings in double quotes";
-    throw new HttpError(400, "invalid", { tried, said: `the body is not valid JSON: ${messageOf(error)}`, remedy });
+    throw new HttpError(400, "invalid", { tried, reason: `the body is not valid JSON: ${messageOf(error)}`, remedy });
   }
 }
 
@@ -41,7 +41,7 @@ export async function readJson(request: HttpRequest, tried: string): Promise<unk
  */
 export function validateBody<T>(schema: GenericSchema<unknown, T>, body: unknown, tried: string, example: string): T {
   const toError = (reason: string): HttpError =>
-    new HttpError(400, "invalid", { tried, said: reason, remedy: `send ${example}` });
+    new HttpError(400, "invalid", { tried, reason, remedy: `send ${example}` });
   const { known, extra } = separateExtraFields(schema, body, toError);
   if (isObject(body)) ignoredFields.set(body, extra);
   return validate(schema, known, toError);
@@ -56,20 +56,20 @@ function checkHeaders(headers: Headers, tried: string): void {
   const [type = "", ...parameters] = (headers.get("content-type") ?? "").toLowerCase().split(";");
   if (type.trim() !== "application/json") {
     const remedy = "send the header Content-Type: application/json";
-    throw new HttpError(415, "unsupported", { tried, said: "the content type is not JSON", remedy });
+    throw new HttpError(415, "unsupported", { tried, reason: "the content type is not JSON", remedy });
   }
   const charset = parameters.map((each) => each.trim()).find((each) => each.startsWith("charset="));
   if (charset !== undefined && !/^charset="?utf-8"?$/.test(charset)) {
     throw new HttpError(415, "unsupported", {
       tried,
-      said: "the body is not UTF-8",
+      reason: "the body is not UTF-8",
       remedy: "encode the body as UTF-8",
     });
   }
   if ((headers.get("content-encoding") ?? "identity") !== "identity") {
     throw new HttpError(415, "unsupported", {
       tried,
-      said: "the body is compressed",
+      reason: "the body is compressed",
       remedy: "send the body uncompressed",
     });
   }
@@ -78,5 +78,5 @@ function checkHeaders(headers: Headers, tried: string): void {
 
 function bodyTooLargeError(tried: string): HttpError {
   const reason = `the body exceeds ${MAX_BODY_BYTES} bytes`;
-  return new HttpError(413, "invalid", { tried, said: reason, remedy: "split the body into several requests" });
+  return new HttpError(413, "invalid", { tried, reason, remedy: "split the body into several requests" });
 }

@@ -101,11 +101,11 @@ function parse(text: string, tried: string): unknown {
 /** Returns the NetError encoded in a response body, if any. */
 function decodeError(answer: unknown): NetError | undefined {
   const error = readMember(answer, "error");
-  const [code, tried, said, remedy] = ["code", "tried", "said", "remedy"].map((key) => readString(error, key));
+  const [code, tried, reason, remedy] = ["code", "tried", "said", "remedy"].map((key) => readString(error, key));
   if (code === undefined || tried === undefined) return undefined;
   return new NetError(code as ErrorCode, {
     tried,
-    ...(said !== undefined && { said }),
+    ...(reason !== undefined && { reason }),
     ...(remedy !== undefined && { remedy }),
   });
 }
@@ -118,7 +118,7 @@ const CONNECTION_ERRORS = new Map<unknown, string>([
 function connectionError(tried: string, cause: unknown): NetError {
   return new NetError("unavailable", {
     tried,
-    said: CONNECTION_ERRORS.get(readString(cause, "code")) ?? messageOf(cause),
+    reason: CONNECTION_ERRORS.get(readString(cause, "code")) ?? messageOf(cause),
     remedy:
       "check that the agent is running with `dcos-net status`, and check its API address with `dcos-net config show`",
     cause,
@@ -132,7 +132,7 @@ export function isLegacyDaemon(headers: Headers): boolean {
 function legacyDaemonError(tried: string): NetError {
   return new NetError("unsupported", {
     tried,
-    said: "the server is the legacy DC/OS dcos-net daemon",
+    reason: "the server is the legacy DC/OS dcos-net daemon",
     remedy: "run `dcos-net migrate plan` to plan this host's migration, or use --api to query a migrated host",
   });
 }
@@ -140,7 +140,7 @@ function legacyDaemonError(tried: string): NetError {
 function notAnAgentError(tried: string, reason: string): NetError {
   return new NetError("unsupported", {
     tried,
-    said: `${reason}; the server is not a dcos-net agent`,
+    reason: `${reason}; the server is not a dcos-net agent`,
     remedy: "specify the agent's address with --api, or set api_address and api_port",
   });
 }

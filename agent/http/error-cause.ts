@@ -4,5 +4,5 @@ import { NetError } from "../../lib/error.ts";
 export const UNKNOWN_PATH = "there is no such path";
 
 export function isUnknownPath(error: unknown): boolean {
-  return error instanceof NetError && error.said === UNKNOWN_PATH;
+  return error instanceof NetError && error.reason === UNKNOWN_PATH;
 }

@@ -102,7 +102,7 @@ export class Events {
       throw new HttpError(
         429,
         "busy",
-        { tried: "open a stream", said: reason, remedy: "close a web UI tab or another stream" },
+        { tried: "open a stream", reason, remedy: "close a web UI tab or another stream" },
         { "Retry-After": "5" },
       );
     }
@@ -301,16 +301,16 @@ function readWatched(query: URLSearchParams, routes: readonly Route[]): readonly
   if (unknown !== undefined) {
     const reason = "the parameter is unknown";
     const about = `read the query parameter ${JSON.stringify(unknown.slice(0, 60))}`;
-    throw new NetError("invalid", { tried: about, said: reason, remedy: "use only the watch parameter" });
+    throw new NetError("invalid", { tried: about, reason, remedy: "use only the watch parameter" });
   }
   const paths = [...new Set(query.getAll("watch"))];
   if (paths.length > MAX_WATCHED)
-    throw new NetError("invalid", { tried, said: `a stream can watch at most ${MAX_WATCHED} paths` });
+    throw new NetError("invalid", { tried, reason: `a stream can watch at most ${MAX_WATCHED} paths` });
   for (const path of paths) {
     const route = routes.find((each) => each.method === "GET" && matchesPath(each, splitTarget(path).path));
     if (path.length <= MAX_WATCHED_PATH_LENGTH && route?.isWatchable === true) continue;
     const remedy = `use one of ${routes.flatMap((each) => (each.isWatchable ? each.path : [])).join(", ")}`;
-    throw new NetError("invalid", { tried, said: `${JSON.stringify(path.slice(0, 100))} cannot be watched`, remedy });
+    throw new NetError("invalid", { tried, reason: `${JSON.stringify(path.slice(0, 100))} cannot be watched`, remedy });
   }
   return paths.length === 0 ? [CHANGES] : paths;
 }

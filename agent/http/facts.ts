@@ -1,4 +1,5 @@
-import { FACT_KINDS, type Fact, KIND_BY_NAME, KINDS } from "../../facts/fact.ts";
+import { toWireForm } from "../../facts/codec.ts";
+import { FACT_KINDS, type Fact, KINDS } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { isPartKind, PART_KINDS, type PartFact, splitRecord } from "../../history/previous-release/facts.ts";
 import { isReachable } from "../../inventory/reachable.ts";
@@ -39,7 +40,7 @@ const sortByName = <F>(facts: Iterable<[string, F]>) => new Map([...facts].sort(
 const namesOf = memoWeak((facts: ReadonlyMap<string, ListedFact>): readonly string[] => [...facts.keys()]);
 
 /** Returns a page of facts, sorted by kind and key. Supports the filters `kind` and `owner` (a node ID). */
-export function buildFactPage(state: ApiState, query: URLSearchParams, hasWriteAccess = false): FactPage {
+export function buildFactPage(state: ApiState, query: URLSearchParams): FactPage<Omit<ListedFact, "body">> {
   const { kind: requestedKind, owner, limit, after } = readQuery(query, ["kind", "owner", "limit", "after"]);
   const kind = readChoice("kind", requestedKind, LISTED_KINDS);
   const snapshot = state.facts();
@@ -54,12 +55,7 @@ export function buildFactPage(state: ApiState, query: URLSearchParams, hasWriteA
   return {
     generation: snapshot.generation,
     total,
-    facts: isPart ? entries : entries.map((fact) => redactFact(fact as Fact, hasWriteAccess)),
+    facts: entries.map((fact) => (fact.kind === "node" ? toWireForm(fact) : fact)),
     ...(next !== undefined && { next }),
   };
-}
-
-function redactFact(fact: Fact, hasWriteAccess: boolean): Fact {
-  const { redact } = KIND_BY_NAME[fact.kind];
-  return redact === undefined ? fact : ({ ...fact, body: redact(fact.body, hasWriteAccess) } as Fact);
 }

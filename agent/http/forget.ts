@@ -25,7 +25,7 @@ export async function forgetNodes(state: ApiState, body: unknown): Promise<{ rea
   const unknown = ids.filter((id) => !isKnown(state, id));
   if (unknown.length > 0) {
     const remedy = "use GET /v1/nodes to list the IDs; no nodes were removed";
-    throw new NetError("not-found", { tried, said: `unknown node ID ${formatNames(unknown)}`, remedy });
+    throw new NetError("not-found", { tried, reason: `unknown node ID ${formatNames(unknown)}`, remedy });
   }
   await requireForgettable(state, ids, { tried, force });
   await state.forget(ids);
@@ -54,7 +54,7 @@ export function requireSettled(state: ApiState, tried: string): void {
   if (state.isSettled()) return;
   throw new NetError("unavailable", {
     tried,
-    said: "the agent has just started and is still discovering other nodes",
+    reason: "the agent has just started and is still discovering other nodes",
     remedy: "retry in 30 seconds",
   });
 }

@@ -9,7 +9,7 @@ export function checkHost(host: string | undefined, names: ReadonlySet<string>):
   if (isAllowedHost(host ?? "", names)) return;
   throw new HttpError(421, "permission", {
     tried: "accept the request",
-    said: `the Host header ${JSON.stringify((host ?? "").slice(0, 100))} is not allowed`,
+    reason: `the Host header ${JSON.stringify((host ?? "").slice(0, 100))} is not allowed`,
     remedy: "use localhost or an IP address, such as http://127.0.0.1:62080/, or add the hostname to api_names",
   });
 }

@@ -52,7 +52,7 @@ const STATUS: Readonly<Record<ErrorCode, number>> = {
 /** Converts a NetError to a response. Returns undefined for unexpected errors, whose details must not reach clients. */
 export function toErrorResponse(error: unknown): ErrorResponse | undefined {
   if (!(error instanceof NetError)) return undefined;
-  const { code, tried, said: reason, remedy } = error;
+  const { code, tried, reason, remedy } = error;
   const details = {
     code,
     tried,

@@ -44,7 +44,7 @@ export async function renumberNode(state: ApiState, body: unknown): Promise<obje
 function requireKnownNode(state: ApiState, node: string, tried: string): void {
   if (state.facts().nodes.has(node)) return;
   const remedy = "use GET /v1/nodes to list the IDs";
-  throw new NetError("not-found", { tried, said: `unknown node ID ${node}`, remedy });
+  throw new NetError("not-found", { tried, reason: `unknown node ID ${node}`, remedy });
 }
 
 /** Handles `GET /v1/store`. */
@@ -68,5 +68,5 @@ function requireOperations(state: ApiState, tried: string): MasterOperations {
 export function staticClusterError(tried: string): NetError {
   const remedy =
     "inspect the overlay with `dcos-net overlay show` or GET /v1/nodes, and edit the nodes file to change it";
-  return new NetError("not-found", { tried, said: "a static cluster has no master", remedy });
+  return new NetError("not-found", { tried, reason: "a static cluster has no master", remedy });
 }

@@ -138,7 +138,7 @@ export function mayBeAlive(state: ApiState, id: string): boolean {
 function findHighestEpochNode({ nodes }: Snapshot): NodeFact | undefined {
   let best: NodeFact | undefined;
   for (const { fact } of nodes.values()) {
-    if ((fact.body.speaks.overlayEpoch ?? 0) > (best?.body.speaks.overlayEpoch ?? 0)) best = fact;
+    if ((fact.body.authority.overlayEpoch ?? 0) > (best?.body.authority.overlayEpoch ?? 0)) best = fact;
   }
   return best?.body.standby ? undefined : best;
 }

@@ -53,7 +53,7 @@ function suggestParameters(known: readonly string[]): string {
 function parameterError(name: string, reason: string, remedy?: string): NetError {
   return new NetError("invalid", {
     tried: `read the query parameter ${JSON.stringify(name.slice(0, 60))}`,
-    said: `the parameter ${reason}`,
+    reason: `the parameter ${reason}`,
     ...(remedy === undefined ? {} : { remedy }),
   });
 }

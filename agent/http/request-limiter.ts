@@ -44,6 +44,6 @@ export class RequestLimiter {
 }
 
 function busyError(tried: string, limit: string, waitMs: number): HttpError {
-  const problem = { tried, said: `the limit of ${limit} was exceeded`, remedy: "reduce the request rate" };
+  const problem = { tried, reason: `the limit of ${limit} was exceeded`, remedy: "reduce the request rate" };
   return new HttpError(429, "busy", problem, { "Retry-After": String(Math.ceil(waitMs / 1000)) });
 }

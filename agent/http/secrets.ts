@@ -54,7 +54,7 @@ function requireTrust({ trust }: ApiState): TrustOperations {
   if (trust !== undefined) return trust;
   throw new NetError("not-found", {
     tried: "manage cluster secrets and node identities",
-    said: "a static cluster has neither",
+    reason: "a static cluster has neither",
     remedy: "to remove a node, edit the nodes file",
   });
 }

@@ -77,7 +77,7 @@ async function listen(hostname: string, port: number, handler: Application, { na
   } catch (cause) {
     throw new NetError("io", {
       tried: `listen on ${hostname} port ${port}, TCP`,
-      said: messageOf(cause),
+      reason: messageOf(cause),
       remedy: messageOf(cause).includes("EADDRNOTAVAIL")
         ? "set api_address to an address of this host"
         : "find the process that is using the port: ss -lntp",

@@ -66,7 +66,7 @@ export interface SelfState extends Pick<OwnNode, "id" | "name" | "role" | "start
 /** Commands for cluster secrets and node identities. */
 export interface TrustOperations {
   report(): SecretReport;
-  rejection(): { readonly said: string; readonly remedy: string } | undefined;
+  rejection(): { readonly reason: string; readonly remedy: string } | undefined;
   rotate(): Promise<void>;
   remove(node: string): Promise<void>;
   trust(node: string, publicKey: string): Promise<void>;

@@ -89,7 +89,7 @@ export function buildServicePage<Entry>(
 ): WorkloadPage<Entry> {
   const { name, limit, after } = readQuery(query, ["name", "limit", "after"]);
   const page = readPage(limit, after);
-  if (!name) throw new NetError("invalid", { tried: "find a workload", said: "the name is missing or empty" });
+  if (!name) throw new NetError("invalid", { tried: "find a workload", reason: "the name is missing or empty" });
   const self = state.self.id;
   const replicas = findService(state.facts().inventory, name);
   const toEntry = createEntryBuilder(state.facts());

@@ -49,7 +49,7 @@ export async function changeSetting(context: ChangeContext, request: SettingRequ
   ];
   if (problems.length > 0 && !force) {
     const reason = truncateList(problems, MAX_PROBLEMS_SHOWN).join("; ");
-    throw new NetError("conflict", { tried, said: reason, remedy: "choose another value, or pass --force" });
+    throw new NetError("conflict", { tried, reason, remedy: "choose another value, or pass --force" });
   }
   if (!force) requireAllChecked(source, new Set(checks.map(([id]) => id)), tried);
   if (!force && check.breaksTunnel && readStored() !== value)
@@ -87,13 +87,13 @@ function parseValue(schema: Schema, key: Key, given: SettingValue, tried: string
   const value = schema[key].accept(given);
   if (value !== undefined) return value;
   const reason = `the value must be ${describeType(schema[key])}, not ${JSON.stringify(given).slice(0, 80)}`;
-  throw new NetError("invalid", { tried, said: reason, remedy: `see \`dcos-net config explain ${key}\`` });
+  throw new NetError("invalid", { tried, reason, remedy: `see \`dcos-net config explain ${key}\`` });
 }
 
 function requireChangeable({ source, isStatic }: ChangeContext, { needsLeader }: SettingCheck, tried: string): void {
   if (isStatic) {
     const remedy = "pass --local on each node, or edit the nodes file";
-    throw new NetError("unsupported", { tried, said: "the nodes of a static cluster share no settings", remedy });
+    throw new NetError("unsupported", { tried, reason: "the nodes of a static cluster share no settings", remedy });
   }
   requireSynced(source, tried);
   if (needsLeader) requireLeader(source, tried);
@@ -107,7 +107,7 @@ function requireAllChecked(source: ChangeSource, checked: ReadonlySet<string>, t
     return status === "alive" && body !== undefined && !checked.has(id) ? body.name : [];
   });
   if (names.length === 0) return;
-  const said = `these live nodes did not check the value: ${formatList(names.sort(), MAX_PROBLEMS_SHOWN)}`;
+  const reason = `these live nodes did not check the value: ${formatList(names.sort(), MAX_PROBLEMS_SHOWN)}`;
   const remedy = "run `dcos-net status` on these nodes and try again, or pass --force";
-  throw new NetError("unavailable", { tried, said, remedy });
+  throw new NetError("unavailable", { tried, reason, remedy });
 }

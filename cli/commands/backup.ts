@@ -57,7 +57,7 @@ async function backUp(app: App, file: string, { json = false }: Options): Promis
   const path = resolve(file);
   if (!app.files.create(path, text, 0o600)) {
     const remedy = "choose another name, or remove the file first";
-    throw new NetError("already-exists", { tried: `write ${path}`, said: "the file already exists", remedy });
+    throw new NetError("already-exists", { tried: `write ${path}`, reason: "the file already exists", remedy });
   }
   await app.files.flush(path);
   const result = {

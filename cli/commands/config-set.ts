@@ -63,12 +63,12 @@ function parseAssignments([word, ...rest]: readonly string[]): Assignment[] {
   const [key = "", inline] = word.split(/=(.*)/s, 2);
   if (inline !== undefined) return [[key, inline], ...parseAssignments(rest)];
   if (rest.length > 0) return [[key, rest[0]], ...parseAssignments(rest.slice(1))];
-  const said = isKey(SCHEMA, key) ? `${key} has no value` : "the last argument is not part of a KEY VALUE pair";
-  throw usageError(said, "separate the entries of a list with commas, and quote a value that contains spaces");
+  const reason = isKey(SCHEMA, key) ? `${key} has no value` : "the last argument is not part of a KEY VALUE pair";
+  throw usageError(reason, "separate the entries of a list with commas, and quote a value that contains spaces");
 }
 
-function usageError(said: string, remedy: string): UsageError {
-  return new UsageError("invalid", { tried: "change the settings", said, remedy });
+function usageError(reason: string, remedy: string): UsageError {
+  return new UsageError("invalid", { tried: "change the settings", reason, remedy });
 }
 
 /** Omits the retired keys that ask for what the product does anyway, so that a set-up script can keep setting them. */
@@ -117,8 +117,8 @@ async function changeCluster(app: App, [key, value]: Assignment, options: Option
 
 async function changeNode(app: App, assignments: readonly Assignment[], options: Options): Promise<void> {
   if (options.api !== undefined) {
-    const said = `--api can change only the cluster's value of ${listClusterKeys(SCHEMA).join(", ")}`;
-    throw usageError(said, "to change a node's own setting, run the command on that node without --api");
+    const reason = `--api can change only the cluster's value of ${listClusterKeys(SCHEMA).join(", ")}`;
+    throw usageError(reason, "to change a node's own setting, run the command on that node without --api");
   }
   const { changeNodeSettings } = await import("../settings/change.ts");
   const result = await changeNodeSettings(app, Object.fromEntries(assignments), options);

@@ -92,7 +92,7 @@ function requireKey(key: string, verb: string): Key {
   if (isKey(SCHEMA, key)) return key;
   throw new UsageError("not-found", {
     tried: `${verb} ${JSON.stringify(key)}`,
-    said: `unknown setting${suggestKey(SCHEMA, key)}`,
+    reason: `unknown setting${suggestKey(SCHEMA, key)}`,
     remedy: "run `dcos-net config show` to list the settings",
   });
 }

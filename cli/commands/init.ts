@@ -332,7 +332,7 @@ async function selectAddresses({ kernel, out }: App, { config }: NewHost, { adve
   if (encrypt !== true) {
     throw new NetError("invalid", {
       tried: "choose an address to advertise",
-      said: `${publicAddress.slice(0, 60)} is not a local address; this host has ${address}`,
+      reason: `${publicAddress.slice(0, 60)} is not a local address; this host has ${address}`,
       remedy: `if NAT forwards that address to this host, the cluster must be encrypted; otherwise run: ${command} ${address}`,
     });
   }

@@ -244,7 +244,7 @@ function planSecretFile({ files }: App, path: string, offer: JoinResponse): Plan
   if (isUnchanged && !hasClusterSecret(files, path, offer)) {
     throw new NetError("conflict", {
       tried: "join",
-      said: `${path} contains another cluster's secret`,
+      reason: `${path} contains another cluster's secret`,
       remedy: `rename the file: mv ${path} ${path}.old`,
     });
   }
@@ -263,7 +263,7 @@ function checkClock(memberTime: number, localTime: number, host: string): void {
   const time = new Date(memberTime).toISOString().slice(0, 19).replace("T", " ");
   throw new NetError("conflict", {
     tried: "join",
-    said: `this host's clock is ${formatAge(Math.abs(ahead))} ${ahead > 0 ? "ahead of" : "behind"} the clock on ${host}`,
+    reason: `this host's clock is ${formatAge(Math.abs(ahead))} ${ahead > 0 ? "ahead of" : "behind"} the clock on ${host}`,
     remedy: `run timedatectl set-ntp true on the host with the wrong time, or set this host's clock: date --utc --set='${time}'`,
   });
 }

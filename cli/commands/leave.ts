@@ -111,7 +111,7 @@ export async function leaveCluster(app: App, force: boolean): Promise<Departure>
     if (isClean(results)) return;
     const reason = formatCleanupSteps(results.filter(({ did }) => did !== "removed")).join("; ");
     const remedy = `fix the cause, then run \`dcos-net leave${force ? " --force" : ""}\` again`;
-    throw new NetError("busy", { tried, said: reason, remedy });
+    throw new NetError("busy", { tried, reason, remedy });
   };
   try {
     // Each step runs only if the earlier steps have succeeded. The settings and the state outlive the resources, so
@@ -150,7 +150,7 @@ function rejectIfLastMaster(
     if ((countPeers(agent) ?? 0) <= 0) return;
     throw new NetError("unavailable", {
       tried,
-      said: "the cluster may have other nodes, and the agent's API is unavailable to check for another master",
+      reason: "the cluster may have other nodes, and the agent's API is unavailable to check for another master",
       remedy: "start the agent with its API enabled, or use --force",
     });
   }
@@ -159,7 +159,7 @@ function rejectIfLastMaster(
   const down = peers.length === alive.length ? "" : `, ${peers.length - alive.length} unreachable`;
   throw new NetError("conflict", {
     tried,
-    said: `this node is the only master, so no host could join the remaining nodes (${alive.length} alive${down})`,
+    reason: `this node is the only master, so no host could join the remaining nodes (${alive.length} alive${down})`,
     remedy:
       "to keep the cluster, first promote another node with `dcos-net node promote NODE`. " +
       "To dissolve the cluster, first run `dcos-net leave` on the other nodes, and run `dcos-net node forget NODE` here for any that will not return. " +
@@ -185,18 +185,18 @@ function rejectIfInUse(used: readonly CleanupStep[], tried: string): void {
   if (used.length === 0) return;
   throw new NetError("busy", {
     tried,
-    said: used.map(({ what, reason }) => `${what}: ${reason}`).join("; "),
+    reason: used.map(({ what, reason }) => `${what}: ${reason}`).join("; "),
     remedy: "remove the containers first (see `dcos-net ps`), or use --force",
   });
 }
 
 function noMembershipError({ cluster_secret_file }: Config, tried: string): NetError {
   if (cluster_secret_file === "") {
-    return new NetError("not-found", { tried, said: "this host is not in a cluster", remedy: "no action is needed" });
+    return new NetError("not-found", { tried, reason: "this host is not in a cluster", remedy: "no action is needed" });
   }
   return new NetError("unsupported", {
     tried,
-    said: "this host has no record of `init` or `join`, so the changes to undo are unknown",
+    reason: "this host has no record of `init` or `join`, so the changes to undo are unknown",
     remedy: "stop the agent, run `dcos-net cleanup --state`, and remove the cluster_secret_file setting",
   });
 }

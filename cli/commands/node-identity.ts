@@ -102,6 +102,6 @@ function parsePublicKey(text: string): string {
   return validate(
     publicKeySchema,
     text,
-    (reason) => new NetError("invalid", { tried: "read the key", said: reason, remedy }),
+    (reason) => new NetError("invalid", { tried: "read the key", reason, remedy }),
   );
 }

@@ -68,7 +68,7 @@ async function report(app: App, file: string | undefined, { full = false, json =
   if (!app.files.create(path, archive, 0o600)) {
     throw new NetError("already-exists", {
       tried: `write ${path}`,
-      said: "the file already exists",
+      reason: "the file already exists",
       remedy: "choose another name, or remove the file first",
     });
   }

@@ -63,14 +63,14 @@ async function restore(app: App, backup: ClusterBackup, json: boolean): Promise<
     if (summary.skipped.length > 0) app.exitCode = EXIT.bad;
     if (!json && summary.skipped.some(({ document }) => document !== undefined)) app.out.note(REAPPLY_HINT);
   } catch (error) {
-    const { code, tried, said, remedy } = asNetError(error);
+    const { code, tried, reason, remedy } = asNetError(error);
     if (code !== "conflict" || remedy !== REBUILD_REMEDY) throw error;
     const membership = readMembership(app.files, app.settings().config);
     if (membership?.setup?.command !== "init") throw error;
     const saved = describeSavedCluster(backup);
     const options = await planReplacement(app, membership, saved);
     if (typeof options === "string")
-      throw new NetError(code, { tried, said: `${said}, and the cluster cannot be replaced: ${options}`, remedy });
+      throw new NetError(code, { tried, reason: `${reason}, and the cluster cannot be replaced: ${options}`, remedy });
     await replaceCluster(app, { ...options, json }, saved);
   }
 }
@@ -105,7 +105,7 @@ async function planReplacement(app: App, membership: Membership, saved: SavedClu
   const options = { ...recoverOptions(membership), encrypt };
   return planConnectivity(app, openHost(app, "restore the backup"), options, saved).then(
     () => options,
-    (error: unknown) => asNetError(error).said ?? messageOf(error),
+    (error: unknown) => asNetError(error).reason ?? messageOf(error),
   );
 }
 

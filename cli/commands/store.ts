@@ -46,13 +46,13 @@ function readTarget(target: string | undefined, { urlFile }: MoveOptions): strin
     const remedy = "pass file, an etcd:// or zk:// URL, or --url-file FILE";
     throw new UsageError("invalid", {
       tried: "move the allocation store",
-      said: "expected exactly one destination",
+      reason: "expected exactly one destination",
       remedy,
     });
   }
   const text = readText(urlFile, MAX_URL_FILE_BYTES);
   if (text === undefined)
-    throw new NetError("not-found", { tried: "read the file given by --url-file", said: "the file does not exist" });
+    throw new NetError("not-found", { tried: "read the file given by --url-file", reason: "the file does not exist" });
   return text.trim();
 }
 

@@ -45,14 +45,14 @@ async function showTasks(app: App, selector: string | undefined, options: ApiOpt
   // A task's ID selects only that task of its workload.
   const named = prefer(tasks, ({ id }) => id === selector);
   if (named.length > 0) return show(app.out, json, named, () => named.flatMap(formatTaskDetails));
-  const [said, remedy] = ["the container has no task", "run `dcos-net inspect` with this name"];
+  const [reason, remedy] = ["the container has no task", "run `dcos-net inspect` with this name"];
   // The JSON format describes only tasks.
-  if (json) throw new NetError("not-found", { tried: describeSearch(selector), said, remedy });
+  if (json) throw new NetError("not-found", { tried: describeSearch(selector), reason, remedy });
   print(
     app.out,
     replicas.flatMap((replica) => formatWorkload(replica)),
   );
-  app.out.note(`${said}; for its DNS names and policies, ${remedy}`);
+  app.out.note(`${reason}; for its DNS names and policies, ${remedy}`);
 }
 
 function fetchTasks(app: App, options: ApiOptions, filters: Record<string, string | undefined>): Promise<TaskEntry[]> {

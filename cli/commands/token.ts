@@ -134,7 +134,7 @@ function revoke(app: App, id: string | undefined, json: boolean): void {
   if (id !== undefined && revoked.length === 0) {
     throw new NetError("not-found", {
       tried: `revoke ${JSON.stringify(id.slice(0, 20))}`,
-      said: "this node has no valid token with that ID",
+      reason: "this node has no valid token with that ID",
       remedy: "see: dcos-net token ls",
     });
   }
@@ -150,7 +150,7 @@ function requireMemberConfig(app: App, tried: string): Config {
   if (config.cluster_secret_file !== "") return config;
   throw new NetError("unavailable", {
     tried,
-    said: "this host is not a member of a cluster that others can join",
+    reason: "this host is not a member of a cluster that others can join",
     remedy: "create a cluster with `dcos-net init`, or join one with `dcos-net join`",
   });
 }

@@ -45,7 +45,7 @@ function selectionError(choices: readonly LinkAddress[], command: string, reason
   const [first] = choices;
   return new NetError("invalid", {
     tried: "choose an address to advertise",
-    said: `${reason}this host has ${listed || "no address"}`,
+    reason: `${reason}this host has ${listed || "no address"}`,
     remedy:
       first === undefined
         ? "assign an address to this host"

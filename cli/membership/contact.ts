@@ -39,7 +39,7 @@ export function parseJoinTarget(text: string, port: number): string {
   const [seed, ...others] = parseSeeds(text, port);
   if (seed !== undefined && others.length === 0) return seed;
   const remedy = "use the address that `dcos-net init` printed";
-  throw new NetError("invalid", { tried: "join", said: "expected exactly one node address", remedy });
+  throw new NetError("invalid", { tried: "join", reason: "expected exactly one node address", remedy });
 }
 
 /**
@@ -54,7 +54,7 @@ export async function resolveJoinTarget({ kernel }: App, config: Config, seed: s
   if (remote.length > 0) return remote.map((address) => formatEndpoint(address, port));
   throw new NetError("invalid", {
     tried: `join through ${host}`,
-    said: "the address belongs to this host",
+    reason: "the address belongs to this host",
     remedy: "run the command on the new host, or create a cluster on this host with `dcos-net init`",
   });
 }

@@ -26,9 +26,9 @@ export function planEncryption(
   const path = savedEncryptionPath(stateDir);
   const problem = setting.mode === "off" ? undefined : findEncryptionProblem(kernel);
   if (problem !== undefined && setting.mode === "required") {
-    const said = `the cluster requires encryption, but ${problem.cause}`;
+    const reason = `the cluster requires encryption, but ${problem.cause}`;
     const optOut = tried === "join" ? "" : "; or pass --no-encrypt if the network between your hosts is trusted";
-    throw new NetError("unsupported", { tried, said, remedy: `${problem.remedy}${optOut}` });
+    throw new NetError("unsupported", { tried, reason, remedy: `${problem.remedy}${optOut}` });
   }
   if (problem !== undefined) out.note(`this host's traffic will be plaintext: ${problem.cause}; ${problem.remedy}`);
   return [{ path, content: formatSavedEncryption(setting), mode: 0o600, isUnchanged: false }];
@@ -52,7 +52,7 @@ export async function checkEncryptedTunnel({ out }: App, config: Config, member:
     const hosts = isMasqueraded(nodes.find(({ self }) => self)?.nat) ? member : `${member} and on this host`;
     const remedy = isBlocked ? firewallRemedy(hosts, ports) : (tunnel?.remedy ?? "run `dcos-net status`");
     if (mode === "preferred") return out.note(`traffic to ${member} is not encrypted: ${cause}; ${remedy}`);
-    const said = `this host has joined, but its containers cannot reach other nodes: ${cause}`;
-    throw new NetError("timeout", { tried: `reach ${member} through WireGuard`, said, remedy });
+    const reason = `this host has joined, but its containers cannot reach other nodes: ${cause}`;
+    throw new NetError("timeout", { tried: `reach ${member} through WireGuard`, reason, remedy });
   }
 }

@@ -51,7 +51,7 @@ function rejectIfMigrated(config: Config): void {
   if (profileOf(config).service) return;
   throw new NetError("conflict", {
     tried: "set up this host",
-    said: "the host was migrated from DC/OS and already belongs to a cluster",
+    reason: "the host was migrated from DC/OS and already belongs to a cluster",
     remedy: "to start its agent, run `systemctl start dcos-net`; to roll back, run `dcos-net migrate undo`",
   });
 }
@@ -64,7 +64,7 @@ export function rejectLeftoverDefinition(files: Files, { state_dir: stateDir }: 
   if (files.stat(definitionPath(stateDir)) === undefined) return;
   throw new NetError("already-exists", {
     tried: "join the cluster",
-    said: `${stateDir} contains the definition of a previous cluster`,
+    reason: `${stateDir} contains the definition of a previous cluster`,
     remedy: "remove the previous state with `dcos-net cleanup --state`, and then repeat the command",
   });
 }
@@ -88,7 +88,7 @@ function rejectIfLeaving(files: Files, { state_dir: stateDir }: Config): void {
   if (!hasUnfinishedLeave(files, stateDir)) return;
   throw new NetError("conflict", {
     tried: "set up this host",
-    said: "an earlier `dcos-net leave` did not finish",
+    reason: "an earlier `dcos-net leave` did not finish",
     remedy: "run `dcos-net leave` again, and then repeat the command",
   });
 }
@@ -116,7 +116,7 @@ export function alreadyMemberError(
 ): NetError {
   return new NetError("already-exists", {
     tried,
-    said: `this host is already in a cluster, and ${difference}`,
+    reason: `this host is already in a cluster, and ${difference}`,
     remedy,
   });
 }

@@ -50,13 +50,13 @@ export async function waitUntilHealthy({
     if (!service.isRunning()) {
       throw new NetError("unavailable", {
         tried: "start the agent",
-        said: "the agent exited during startup",
+        reason: "the agent exited during startup",
         remedy: `check the log: ${service.log}; then undo the setup: dcos-net leave`,
       });
     }
     if (performance.now() - start > TIMEOUT_MS) {
       const reason = `still waiting after ${TIMEOUT_MS / 1000} s: ${waitReason}; the agent keeps retrying`;
-      throw new NetError("timeout", { tried: "complete the node setup", said: reason, remedy });
+      throw new NetError("timeout", { tried: "complete the node setup", reason, remedy });
     }
     if (waitReason !== lastReported) note(`waiting: ${waitReason}`);
     lastReported = waitReason;

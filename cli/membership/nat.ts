@@ -56,7 +56,7 @@ async function checkMemberAddress({ endpoint, offer }: Contact): Promise<void> {
   if (own.includes(":") !== contacted.includes(":") || (await checkUdpConnectivity(advertised, port))) return;
   throw new NetError("unavailable", {
     tried: "join",
-    said: `the node at ${contacted} advertises ${own}, which this host cannot reach; the node is probably behind NAT`,
+    reason: `the node at ${contacted} advertises ${own}, which this host cannot reach; the node is probably behind NAT`,
     remedy: `on that node, run \`dcos-net encryption set required\` and \`dcos-net config set public_address ${contacted}\``,
   });
 }
@@ -69,7 +69,7 @@ async function checkPublicAddress({ config }: Contact, publicAddress: string, so
   if (addresses.length === 0 || addresses.includes(source) || isLocal.includes(true)) return;
   throw new NetError("invalid", {
     tried: "join",
-    said: `${publicAddress} is not a local address, and the cluster sees this host as ${source}`,
+    reason: `${publicAddress} is not a local address, and the cluster sees this host as ${source}`,
     remedy: `if ${source} forwards the cluster's ports to this host, pass that address to --advertise-addr; otherwise omit the option`,
   });
 }
@@ -79,5 +79,5 @@ function pathOf({ endpoint, address, offer }: Contact): ReturnPath {
 }
 
 function natError(code: ErrorCode, situation: string, { cause, remedy }: NatObstacle): NetError {
-  return new NetError(code, { tried: "join", said: `${situation}; ${cause}`, remedy });
+  return new NetError(code, { tried: "join", reason: `${situation}; ${cause}`, remedy });
 }

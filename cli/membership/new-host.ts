@@ -33,7 +33,7 @@ export function checkNewHost(app: App, { config }: NewHost, tried: string): void
   if (existsSync(config.nodes_file)) {
     throw new NetError("already-exists", {
       tried,
-      said: `this host belongs to the static cluster in ${config.nodes_file}`,
+      reason: `this host belongs to the static cluster in ${config.nodes_file}`,
       remedy: `stop the agent and rename the file: mv ${config.nodes_file} ${config.nodes_file}.old`,
     });
   }
@@ -41,7 +41,7 @@ export function checkNewHost(app: App, { config }: NewHost, tried: string): void
   if (agent !== undefined && isAlive(agent)) {
     throw new NetError("busy", {
       tried,
-      said: "an agent is already running",
+      reason: "an agent is already running",
       remedy: `stop the agent first: kill ${agent.pid}`,
     });
   }
@@ -54,7 +54,7 @@ function checkMachine({ kernel, out }: App, tried: string): void {
   if (missing.length > 0) {
     throw new NetError("unsupported", {
       tried,
-      said: missing.map(({ name, problem }) => `the check "${name}" failed (${problem})`).join("; "),
+      reason: missing.map(({ name, problem }) => `the check "${name}" failed (${problem})`).join("; "),
       remedy: missing.map(({ remedy }) => remedy).join("; "),
     });
   }

@@ -34,7 +34,7 @@ export function chooseRanges(used: readonly UsedRange[], configured: readonly Ra
     if (prefix === undefined) {
       throw new NetError("exhausted", {
         tried: `find addresses for ${PURPOSE[purpose]}`,
-        said: "this host's routes and the --avoid subnets cover all private ranges",
+        reason: "this host's routes and the --avoid subnets cover all private ranges",
         remedy:
           "pass fewer subnets to --avoid, or define the ranges in a file and set overlay_network_file to its path (see docs/reference/networks.md#overlay-and-nodes-files)",
       });

@@ -28,7 +28,7 @@ export async function checkTcp(kernel: Kernel, endpoint: string, ports: ClusterP
   const { result } = await probe({ kernel, clock: systemClock }, parseIp(host), port, CONNECT_LIMIT_MS);
   if (result === "connected") return;
   const fail = (code: ErrorCode, reason: string, remedy: string): never => {
-    throw new NetError(code, { tried: `connect to ${endpoint}`, said: reason, remedy });
+    throw new NetError(code, { tried: `connect to ${endpoint}`, reason, remedy });
   };
   // The host does not know yet whether the cluster encrypts.
   const allow = `${firewallRemedy(host, ports)}; with encryption, also allow UDP port ${DEFAULT_ENCRYPTION_PORT}`;
@@ -66,7 +66,7 @@ export async function checkUdp(endpoint: string, ports: ClusterPorts): Promise<v
   } catch (cause) {
     throw new NetError("busy", {
       tried: `bind UDP port ${ports.gossip} on this host`,
-      said: messageOf(cause),
+      reason: messageOf(cause),
       remedy: "find the process that uses the port: ss -lnup",
       cause,
     });
@@ -74,7 +74,7 @@ export async function checkUdp(endpoint: string, ports: ClusterPorts): Promise<v
   if (isReachable) return;
   throw new NetError("timeout", {
     tried: `reach ${endpoint} over UDP`,
-    said: "TCP works, but UDP is blocked",
+    reason: "TCP works, but UDP is blocked",
     remedy: firewallRemedy(`${parseEndpoint(endpoint).host} and on this host`, ports),
   });
 }

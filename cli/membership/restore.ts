@@ -65,7 +65,7 @@ export function rejectLeftoverState({ files }: App, { config: { state_dir: state
   if ([definitionPath(stateDir), storePath(stateDir)].every((path) => files.stat(path) === undefined)) return;
   throw new NetError("already-exists", {
     tried,
-    said: `${stateDir} contains the state of a previous cluster`,
+    reason: `${stateDir} contains the state of a previous cluster`,
     remedy: "remove the previous state with `dcos-net cleanup --state`, and then repeat the command",
   });
 }

@@ -24,7 +24,7 @@ export async function verifyByToken(
 ): Promise<string | undefined> {
   const result = await requestOffer(app, config, seed, token).catch(asNetError);
   if (result instanceof Error) {
-    app.out.note(`the token was not checked or used: ${result.said ?? result.message}`);
+    app.out.note(`the token was not checked or used: ${result.reason ?? result.message}`);
     return undefined;
   }
   if (hasClusterSecret(app.files, config.cluster_secret_file, result.offer)) return result.offer.node;

@@ -151,7 +151,7 @@ async function waitForExit(agent: ProcessId | undefined): Promise<void> {
   if (agent === undefined) return;
   if (await pollUntil(systemClock, STOP_TIMEOUT_MS, () => !isAlive(agent), { fixedMs: POLL_MS })) return;
   const remedy = `kill the process, then repeat this command: kill -KILL ${agent.pid}`;
-  throw new NetError("busy", { tried: "stop the agent", said: `process ${agent.pid} did not exit`, remedy });
+  throw new NetError("busy", { tried: "stop the agent", reason: `process ${agent.pid} did not exit`, remedy });
 }
 
 async function hasUnit(): Promise<boolean> {
@@ -160,16 +160,16 @@ async function hasUnit(): Promise<boolean> {
 }
 
 async function systemctl(verb: string, unit: string): Promise<void> {
-  const { status, said: reason } = await run(verb, unit);
+  const { status, reason } = await run(verb, unit);
   if (status === 0) return;
   throw new NetError("unavailable", {
     tried: `${verb} ${unit}`,
-    said: reason,
+    reason,
     remedy: `see: systemctl status ${unit}`,
   });
 }
 
 async function run(verb: string, unit: string) {
   const { status, stderr } = await runProgram(["systemctl", verb, unit]);
-  return { status, said: stderr.trim() };
+  return { status, reason: stderr.trim() };
 }

@@ -43,7 +43,7 @@ export function planSettings(files: Files, path: string, needed: Settings, offer
     );
     throw new NetError("conflict", {
       tried: `update the settings in ${path}`,
-      said: `the file conflicts with the values that this command must set: ${reason.join("; ")}`,
+      reason: `the file conflicts with the values that this command must set: ${reason.join("; ")}`,
       remedy: `remove ${conflicting.join(", ")} from the file, or rename the file: mv ${path} ${path}.old`,
     });
   }
@@ -65,7 +65,7 @@ export function planFile(files: Files, file: Omit<PlannedFile, "isUnchanged">, c
   if (present === undefined || isUnchanged) return { ...file, isUnchanged };
   throw new NetError("conflict", {
     tried: `write ${file.path}`,
-    said: conflictMessage,
+    reason: conflictMessage,
     remedy: `rename the file: mv ${file.path} ${file.path}.old`,
   });
 }

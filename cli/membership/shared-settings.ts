@@ -22,7 +22,7 @@ export function parseSharedSettings({ settings, release }: JoinResponse): Shared
     if (SCHEMA[key].accept(value) !== undefined) return [key, value];
     throw new NetError("unsupported", {
       tried: "apply the cluster's settings",
-      said: `the cluster's ${key} is invalid (expected: ${SCHEMA[key].type})`,
+      reason: `the cluster's ${key} is invalid (expected: ${SCHEMA[key].type})`,
       remedy: `install the same release as the cluster, ${release}`,
     });
   });
@@ -58,7 +58,7 @@ export function checkRanges({ ranges }: JoinResponse, { l4lb_pool }: Settings, u
     if (conflict === undefined) continue;
     throw new NetError("conflict", {
       tried: "join",
-      said: `the cluster reserves ${formatPrefix(prefix)} for ${what}, but this host uses ${conflict.by}`,
+      reason: `the cluster reserves ${formatPrefix(prefix)} for ${what}, but this host uses ${conflict.by}`,
       remedy:
         "remove the conflicting address or route, or recreate the cluster with other ranges: on its first host, run " +
         `\`dcos-net leave\`, then \`dcos-net init --avoid ${formatPrefix(conflict.prefix)}\``,

@@ -38,7 +38,7 @@ export function readChosenToken(app: App, options: TokenOptions): string | undef
   if (token === undefined || !isWeakToken(token)) return token;
   throw new NetError("invalid", {
     tried: "use this token",
-    said: "the token is easy to guess, and would expose the cluster secret",
+    reason: "the token is easy to guess, and would expose the cluster secret",
     remedy: "generate a random token: dcos-net token generate",
   });
 }
@@ -48,7 +48,7 @@ function readTokenFile(path: string): string {
   if (text !== undefined) return text;
   // The path is not printed, because the user may have passed the token itself.
   const remedy = "check the path given to --token-file";
-  throw new NetError("not-found", { tried: "read the token file", said: "the file does not exist", remedy });
+  throw new NetError("not-found", { tried: "read the token file", reason: "the file does not exist", remedy });
 }
 
 /** Overwrites `text` in this process's arguments, so that other users cannot read it with `ps`. Best effort. */
@@ -109,7 +109,7 @@ function applyKeystrokes(line: string, keys: string): string {
 function missingTokenError(): NetError {
   return new NetError("invalid", {
     tried: "read the token",
-    said: "no token was provided",
+    reason: "no token was provided",
     remedy: "run `dcos-net token create` on a cluster node",
   });
 }

@@ -29,7 +29,7 @@ export async function checkTunnel(kernel: Kernel, config: Config, member: string
   }
   throw new NetError("timeout", {
     tried: `reach ${member} through the tunnel`,
-    said: `this host has joined, but UDP port ${ports.vxlan} is blocked, so containers cannot reach other nodes`,
+    reason: `this host has joined, but UDP port ${ports.vxlan} is blocked, so containers cannot reach other nodes`,
     remedy: firewallRemedy(`${member} and on this host`, ports),
   });
 }

@@ -24,11 +24,11 @@ export async function waitForCluster<T>(
     try {
       return await attempt();
     } catch (cause) {
-      const { code, tried, said: detail, message } = asNetError(cause);
+      const { code, tried, reason: detail, message } = asNetError(cause);
       if (waitMs === 0 || !TRANSIENT_CODES.has(code)) throw cause;
       const remainingMs = deadline - clock.monotonic();
       if (remainingMs <= 0)
-        throw new NetError("timeout", { tried: `join within ${formatAge(waitMs)}`, said: message, cause });
+        throw new NetError("timeout", { tried: `join within ${formatAge(waitMs)}`, reason: message, cause });
       const reason = `cannot ${tried}: ${detail ?? code}`;
       if (reason !== lastReason) note(`waiting: ${reason}`);
       lastReason = reason;

@@ -22,8 +22,8 @@ const INSTALL_COMMANDS: ReadonlyMap<string, string> = new Map([
 
 /** Throws a NetError unless `program` is a supported HAProxy. */
 export function requireHaproxy(program: string): void {
-  const fail = (said: string, remedy: string): never => {
-    throw new NetError("unavailable", { tried: TRIED, said, remedy });
+  const fail = (reason: string, remedy: string): never => {
+    throw new NetError("unavailable", { tried: TRIED, reason, remedy });
   };
   if (!existsSync(program)) {
     const command = findInstallCommand(tryOr(() => readText("/etc/os-release"), undefined) ?? "");
@@ -52,7 +52,7 @@ export function requireFreePorts(config: Config): void {
   if (busy === undefined) return;
   throw new NetError("busy", {
     tried: TRIED,
-    said: `another program listens on port ${busy.port}`,
+    reason: `another program listens on port ${busy.port}`,
     remedy: `stop the program that \`ss -ltnp sport = ${busy.port}\` shows, or change the setting ${busy.setting}`,
   });
 }

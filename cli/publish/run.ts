@@ -42,7 +42,7 @@ export async function publish(app: App, options: PublishOptions): Promise<void> 
     const remedy = "run `dcos-net init` or `dcos-net join` first";
     throw new NetError("not-found", {
       tried: "enable the load balancer",
-      said: "this host is not in a cluster",
+      reason: "this host is not in a cluster",
       remedy,
     });
   }
@@ -82,24 +82,24 @@ export async function withdraw(app: App, options: PublishOptions): Promise<void>
   const hasStopped = (): boolean => options.dryRun === true || !hasBalancer(app, config);
   if (!(await pollUntil(systemClock, options.timeout ?? DEFAULT_TIMEOUT_MS, hasStopped))) {
     const remedy = "run `dcos-net status` for the cause";
-    throw new NetError("timeout", { tried: "disable the load balancer", said: "HAProxy still runs", remedy });
+    throw new NetError("timeout", { tried: "disable the load balancer", reason: "HAProxy still runs", remedy });
   }
   show(app.out, options.json === true, { enabled: false, ...describeChange(change) }, formatWithdrawal);
 }
 
 function checkOptions({ acme, acmeCa, email }: PublishOptions): void {
   if (acme === false && (acmeCa ?? email) !== undefined) {
-    const said = "--no-acme cannot be combined with --email or --acme-ca";
-    throw new UsageError("invalid", { tried: "enable the load balancer", said });
+    const reason = "--no-acme cannot be combined with --email or --acme-ca";
+    throw new UsageError("invalid", { tried: "enable the load balancer", reason });
   }
   try {
     if (acme) resolveDirectoryUrl(acme);
     if (acmeCa !== undefined) readAuthorities(acmeCa);
   } catch (error) {
     if (!(error instanceof NetError)) throw error;
-    const { said = error.message, remedy = "pass a PEM file with the certificates that verify the ACME server" } =
+    const { reason = error.message, remedy = "pass a PEM file with the certificates that verify the ACME server" } =
       error;
-    throw new UsageError("invalid", { tried: "use the ACME server", said, remedy });
+    throw new UsageError("invalid", { tried: "use the ACME server", reason, remedy });
   }
 }
 
@@ -114,13 +114,17 @@ async function querySelf(app: App): Promise<NodeEntry> {
   const self = ((await queryAgent(app, {}, "/v1/nodes")) as readonly NodeEntry[]).find((node) => node.self);
   if (self !== undefined) return self;
   const remedy = "repeat this command when `dcos-net status` reports no problem";
-  throw new NetError("unavailable", { tried: "enable the load balancer", said: "the agent is still starting", remedy });
+  throw new NetError("unavailable", {
+    tried: "enable the load balancer",
+    reason: "the agent is still starting",
+    remedy,
+  });
 }
 
 function requireApplied({ pending, dryRun, file }: NodeChange): void {
   if (pending === undefined || dryRun) return;
-  const said = `${file} has the new settings, but the agent does not use them yet`;
-  throw new NetError("unavailable", { tried: "apply the change", said, remedy: pending.remedy });
+  const reason = `${file} has the new settings, but the agent does not use them yet`;
+  throw new NetError("unavailable", { tried: "apply the change", reason, remedy: pending.remedy });
 }
 
 function describeChange({ dryRun, changes }: NodeChange): Pick<NodeChange, "dryRun" | "changes"> {

@@ -62,7 +62,7 @@ export async function waitForHostnames(app: App, config: Config, self: Self, tim
   await pollUntil(systemClock, timeoutMs, poll, POLL_INTERVAL);
   if (typeof outcome !== "string") return outcome;
   const remedy = "run `dcos-net status` for the cause, or undo the change with `dcos-net publish --off`";
-  throw new NetError("timeout", { tried: "start the load balancer", said: outcome, remedy });
+  throw new NetError("timeout", { tried: "start the load balancer", reason: outcome, remedy });
 }
 
 /** Returns the reason if HAProxy does not run yet. */

@@ -230,13 +230,17 @@ async function deliver(
 /** Restores the file and the agent, and returns the error to report. */
 async function undo(app: App, plan: ChangePlan, delivery: Delivery, mode: number, failure: string): Promise<NetError> {
   const tried = describeChange(plan.values);
-  const said = redactPasswords(failure);
+  const reason = redactPasswords(failure);
   const log = delivery.restarter === undefined ? "" : `; for the agent's log, run \`${delivery.restarter.log}\``;
   if (plan.edited === undefined)
-    return new NetError("unavailable", { tried, said, remedy: `${plan.file} already had this value${log}` });
+    return new NetError("unavailable", { tried, reason, remedy: `${plan.file} already had this value${log}` });
   // An agent that rejects the previous file would not start again.
   if (plan.wasInvalid)
-    return new NetError("unavailable", { tried, said, remedy: `the change stays, because it repairs the file${log}` });
+    return new NetError("unavailable", {
+      tried,
+      reason,
+      remedy: `the change stays, because it repairs the file${log}`,
+    });
   app.out.note("undoing the change");
   const baseline = readStatus(app.files, plan.before.config.run_dir);
   await restoreFile(app, plan, mode);
@@ -247,7 +251,7 @@ async function undo(app: App, plan: ChangePlan, delivery: Delivery, mode: number
     problem === undefined
       ? "the change was undone, and the agent runs with the previous settings"
       : `${plan.file} was restored, but the agent did not recover: ${redactPasswords(problem)}`;
-  return new NetError("unavailable", { tried, said, remedy: `${remedy}${log}` });
+  return new NetError("unavailable", { tried, reason, remedy: `${remedy}${log}` });
 }
 
 async function restoreFile({ files }: App, { file, original, edited, values }: ChangePlan, mode: number) {

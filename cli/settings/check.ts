@@ -39,7 +39,7 @@ export function checkTaskFiles({ files }: App, { config }: Settings): CheckRepor
     clock: { ...systemClock, now: () => Number.POSITIVE_INFINITY },
     random: Math.random,
   }).check();
-  const format = ({ tried, said }: NetError): string => `cannot ${tried}: ${said}`;
+  const format = ({ tried, reason }: NetError): string => `cannot ${tried}: ${reason}`;
   // The directory may be created later, and an unprivileged user may be unable to read a valid file.
   const isUncertain = ({ code, errno }: NetError): boolean => code === "not-found" || errno === "EACCES";
   return {

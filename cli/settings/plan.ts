@@ -74,13 +74,13 @@ export async function planChange(
   });
   if (objections.length > 0 && !force) {
     const remedy = "to change the file anyway, pass --force";
-    throw new NetError("conflict", { tried, said: objections.join("; "), remedy });
+    throw new NetError("conflict", { tried, reason: objections.join("; "), remedy });
   }
 
   const [known, found] = [await check(app, localBefore), await check(app, local)];
   const added = listNew(known.problems, found.problems);
   if (added.length > 0)
-    throw new UsageError("invalid", { tried, said: added.join("; "), remedy: "nothing was changed" });
+    throw new UsageError("invalid", { tried, reason: added.join("; "), remedy: "nothing was changed" });
   const warnings = [...objections, ...listNew(known.warnings, found.warnings)];
   const wasInvalid = known.problems.length > 0;
   return { file, original, edited, values, keys, before, after, problems: found.problems, warnings, wasInvalid };
@@ -95,8 +95,8 @@ export function describeChange(changes: NodeChanges): string {
 function requireSameFile(file: string, agent: LocalAgent | undefined, tried: string): void {
   const used = agent?.launch && findLaunchConfig(agent.launch);
   if (used === undefined || followLink(used) === followLink(file)) return;
-  const said = `the running agent reads ${used}, not ${file}`;
-  throw new NetError("conflict", { tried, said, remedy: `pass --config ${used}` });
+  const reason = `the running agent reads ${used}, not ${file}`;
+  throw new NetError("conflict", { tried, reason, remedy: `pass --config ${used}` });
 }
 
 function parseValue(schema: Schema, key: string, changes: NodeChanges, present: RawSettings): SettingValue | undefined {
@@ -106,14 +106,14 @@ function parseValue(schema: Schema, key: string, changes: NodeChanges, present: 
   if (given === undefined && (isKey(schema, key) || Object.hasOwn(present, key))) return undefined;
   if (!isKey(schema, key)) {
     const remedy = "run `dcos-net config show` to list the settings";
-    throw new UsageError("invalid", { tried, said: `unknown setting${suggestKey(schema, key)}`, remedy });
+    throw new UsageError("invalid", { tried, reason: `unknown setting${suggestKey(schema, key)}`, remedy });
   }
   const list = typeof given === "string" && given.startsWith("[") ? tryOr(() => JSON.parse(given), given) : given;
   const value = schema[key].accept(list) ?? schema[key].accept(given);
   if (value !== undefined) return value;
   const shown = redactPasswords(JSON.stringify(given)).slice(0, 80);
-  const said = `the value must be ${describeType(schema[key])}, not ${shown}`;
-  throw new UsageError("invalid", { tried, said, remedy: `see \`dcos-net config explain ${key}\`` });
+  const reason = `the value must be ${describeType(schema[key])}, not ${shown}`;
+  throw new UsageError("invalid", { tried, reason, remedy: `see \`dcos-net config explain ${key}\`` });
 }
 
 /** Reads the file as the agent would, with the agent's environment and options. */
@@ -130,10 +130,10 @@ function withClusterSettings({ files }: App, local: Settings): Settings {
 function requireNodeScope(local: Settings, key: Key, tried: string): void {
   const { scope, managed } = local.schema[key];
   if (managed !== undefined)
-    throw new UsageError("invalid", { tried, said: `${key} is managed by ${managed.by}`, remedy: managed.remedy });
+    throw new UsageError("invalid", { tried, reason: `${key} is managed by ${managed.by}`, remedy: managed.remedy });
   if (scope !== "cluster" || isStaticCluster(local)) return;
   const remedy = `change it for the whole cluster: \`dcos-net config set ${key} VALUE\``;
-  throw new UsageError("invalid", { tried: `${tried} on this node`, said: `${key} must match on all nodes`, remedy });
+  throw new UsageError("invalid", { tried: `${tried} on this node`, reason: `${key} must match on all nodes`, remedy });
 }
 
 /** Returns the reason why the change needs `--force`, if it does. */

@@ -54,7 +54,7 @@ export async function restoreAllocations(
     if (term.stored.network !== undefined || present > 0) {
       throw new NetError("already-exists", {
         tried: "restore allocations",
-        said: `the store already has allocations for ${present} nodes`,
+        reason: `the store already has allocations for ${present} nodes`,
         remedy:
           "start the agent and repeat the command to add only the missing data, or move the existing store aside and repeat the command to replace the allocations; nothing was changed",
       });

@@ -85,7 +85,7 @@ function applySeparately(inForce: OverlayNetwork, { vtep, overlays }: NetworkCha
     try {
       network = changeNetwork(network, change);
     } catch (error) {
-      conflicts.push({ overlay, problem: (error instanceof NetError && error.said) || messageOf(error) });
+      conflicts.push({ overlay, problem: (error instanceof NetError && error.reason) || messageOf(error) });
     }
   };
   apply(undefined, { vtep, overlays: new Map() });
@@ -105,8 +105,8 @@ export function changeNetwork(
   const specs = new Map([...current.overlays, ...change.overlays]);
   const overlays = [...specs].flatMap(([name, spec]) => (spec === undefined ? [] : { name, ...spec }));
   if (overlays.length > MAX_OVERLAYS) {
-    const said = `a cluster can have at most ${MAX_OVERLAYS} networks`;
-    throw new NetError("exhausted", { tried, said, remedy: "remove unused networks; see `dcos-net network ls`" });
+    const reason = `a cluster can have at most ${MAX_OVERLAYS} networks`;
+    throw new NetError("exhausted", { tried, reason, remedy: "remove unused networks; see `dcos-net network ls`" });
   }
   const changed = parseOverlayNetwork({ ...(change.vtep ?? current.vtep), overlays }, "the overlay configuration");
   requireOverlaysFit(changed.overlays, tried);

@@ -158,5 +158,5 @@ export function encodeJson(value: object): Uint8Array {
 
 export function leadershipLostError(tried: string, reason: string): NetError {
   const remedy = "wait for the next leader election";
-  return new NetError("conflict", { tried, said: reason, remedy });
+  return new NetError("conflict", { tried, reason, remedy });
 }

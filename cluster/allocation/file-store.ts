@@ -127,7 +127,7 @@ function takeLock(files: Files, path: string): FileLock {
     if (!(error instanceof NetError) || error.code !== "busy") throw error;
     throw new NetError("busy", {
       tried: `lock the allocation store ${path}`,
-      said: "another process holds the lock",
+      reason: "another process holds the lock",
       remedy: "run only one process per store; this process takes over when the other exits",
       cause: error,
     });
@@ -164,7 +164,7 @@ function readContent(files: Files, path: string): Content {
 
 function termEndedError(path: string, reason: string): NetError {
   const remedy = "wait for the next leadership term, which reloads the store";
-  return new NetError("conflict", { tried: `store allocations in ${path}`, said: reason, remedy });
+  return new NetError("conflict", { tried: `store allocations in ${path}`, reason, remedy });
 }
 
 /** Returns the CRC-32 (ISO 3309) of UTF-8 text as eight hex digits. Detects corruption, but not tampering. */

@@ -313,7 +313,7 @@ export function aliveError(ids: readonly string[]): NetError {
   const more = ids.length > 10 ? ` and ${ids.length - 10} more` : "";
   return new NetError("busy", {
     tried: "remove nodes from the cluster",
-    said: `${ids.slice(0, 10).join(", ")}${more} may be alive and still using the allocated addresses`,
+    reason: `${ids.slice(0, 10).join(", ")}${more} may be alive and still using the allocated addresses`,
     remedy: "stop the agent on these nodes and wait until they are unreachable; no node was removed",
   });
 }
@@ -322,7 +322,7 @@ export function aliveError(ids: readonly string[]): NetError {
 function invalidIdError(id: string): NetError {
   return new NetError("invalid", {
     tried: `register node ${JSON.stringify(id.slice(0, 140))}`,
-    said: "a node ID must have 1 to 128 letters, digits, '_', '.' or '-' and start with a letter or digit",
+    reason: "a node ID must have 1 to 128 letters, digits, '_', '.' or '-' and start with a letter or digit",
     remedy: "correct the node's id file",
   });
 }
@@ -330,7 +330,7 @@ function invalidIdError(id: string): NetError {
 function queueFullError(): NetError {
   return new NetError("busy", {
     tried: "queue a request for the overlay leader",
-    said: `${MAX_QUEUE} requests are waiting for the store`,
+    reason: `${MAX_QUEUE} requests are waiting for the store`,
     remedy: "check why the store is slow; the request is retried automatically",
   });
 }

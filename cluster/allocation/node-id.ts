@@ -27,7 +27,7 @@ export function readNodeId(files: Files, path: string): string | undefined {
   if (isNodeId(id)) return id;
   throw new NetError("invalid", {
     tried: `read this node's id from ${path}`,
-    said: "the file contains no valid node ID",
+    reason: "the file contains no valid node ID",
     remedy:
       "find this node's ID with `dcos-net node ls` on another node and write it to the file, or remove the file to join as a new node",
   });

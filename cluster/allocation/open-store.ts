@@ -43,7 +43,7 @@ export function validateStore(store: string, tried = "use overlay_store"): void 
     const remedy = "use file, or a URL such as etcd://10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379/dcos-net";
     throw new NetError("invalid", {
       tried,
-      said: "expected file, an etcd:// URL or a zk:// URL",
+      reason: "expected file, an etcd:// URL or a zk:// URL",
       remedy,
     });
   }

@@ -78,7 +78,7 @@ export function requireOverlaysFit(overlays: readonly Overlay[], tried: string):
   if (bytes <= MAX_ENTRY_BYTES) return;
   throw new NetError("exhausted", {
     tried,
-    said: `${overlays.length} networks would take ${bytes} bytes in each node's assignment, which has room for ${MAX_ENTRY_BYTES}`,
+    reason: `${overlays.length} networks would take ${bytes} bytes in each node's assignment, which has room for ${MAX_ENTRY_BYTES}`,
     remedy: "remove unused networks, or use shorter names; a closed network takes less space than an open network",
   });
 }

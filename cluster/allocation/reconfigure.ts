@@ -222,7 +222,7 @@ function reconfigureError(obstacles: readonly Obstacle[]): NetError {
   });
   return new NetError("conflict", {
     tried: "change the overlays",
-    said: sentences.join("; "),
+    reason: sentences.join("; "),
     remedy: "nothing was changed",
   });
 }

@@ -135,7 +135,7 @@ function claimAddress(byAddress: Map<string, string>, { id, address }: NodeRecor
 function corruptStoreError(id: string, what: string): NetError {
   return new NetError("conflict", {
     tried: `load the stored allocations of node ${id}`,
-    said: `the node holds ${what}`,
+    reason: `the node holds ${what}`,
     remedy: "restore the store from a backup, or remove the node's record manually; allocation is suspended until then",
   });
 }

@@ -154,7 +154,7 @@ export function parseStored(bytes: Uint8Array, source: string): Readonly<Record<
   if (format === STORED_FORMAT) return value;
   throw new NetError("unsupported", {
     tried: `read ${source}`,
-    said: `the data has format ${format}, but this release supports format ${STORED_FORMAT}`,
+    reason: `the data has format ${format}, but this release supports format ${STORED_FORMAT}`,
     remedy: "run the release that wrote the data; nothing was changed",
   });
 }
@@ -162,5 +162,5 @@ export function parseStored(bytes: Uint8Array, source: string): Readonly<Record<
 /** The error for stored content that can't be used. */
 export function unreadableDataError(source: string, reason: string): NetError {
   const remedy = "restore the data from a backup; nothing was changed, and allocation is suspended";
-  return new NetError("invalid", { tried: `read ${source}`, said: reason, remedy });
+  return new NetError("invalid", { tried: `read ${source}`, reason, remedy });
 }

@@ -11,7 +11,7 @@ export function parseZooKeeperUrl(text: string): EnsembleUrl {
   if (/\?(?:ca|cert|key)=[^@]*$/.test(text))
     throw new NetError("invalid", {
       tried: TRIED,
-      said: "the ZooKeeper client has no TLS",
+      reason: "the ZooKeeper client has no TLS",
       remedy: "use etcd instead",
     });
   return parseEnsembleUrl(text, {

@@ -49,7 +49,7 @@ export function readClusterBackup(files: Pick<Files, "read">, path: string): Clu
   const bytes = files.read(path, MAX_BACKUP_BYTES);
   if (bytes !== undefined) return parseClusterBackup(bytes, path);
   const remedy = "create a backup on any node with: dcos-net backup FILE";
-  throw new NetError("not-found", { tried: `read ${path}`, said: "the file does not exist", remedy });
+  throw new NetError("not-found", { tried: `read ${path}`, reason: "the file does not exist", remedy });
 }
 
 export function parseClusterBackup(bytes: Uint8Array, source: string): ClusterBackup {
@@ -57,12 +57,12 @@ export function parseClusterBackup(bytes: Uint8Array, source: string): ClusterBa
     const allocations = parseBackup(bytes, source);
     return { allocations, ...validateJson(additionsSchema, bytes, (reason) => unreadableDataError(source, reason)) };
   } catch (error) {
-    const { code, said: reason } = asNetError(error);
+    const { code, reason } = asNetError(error);
     if (code === "unsupported") throw error;
     // The parser also reads the allocation store, so its suggested fixes describe a damaged store.
     throw new NetError(code, {
       tried: `read ${source}`,
-      said: `the content is not a valid backup (${reason})`,
+      reason: `the content is not a valid backup (${reason})`,
       remedy: "use a file that `dcos-net backup` created; nothing was changed",
       cause: error,
     });

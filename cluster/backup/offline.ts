@@ -36,7 +36,7 @@ export function loadSavedBackup(files: Files, stateDir: string): ClusterBackup {
     const reason = damage ?? "the file was damaged, and no other node has replaced the lost records yet";
     throw new NetError("invalid", {
       tried: `back up ${definitionPath(stateDir)}`,
-      said: reason,
+      reason,
       remedy: "take the backup on another node",
     });
   }
@@ -77,14 +77,15 @@ export async function restoreOffline(
 /** Throws a NetError if this host or a node in its saved view could not follow the mode `required`. */
 function requireEncryptingNodes({ nodes }: Snapshot, problem: { cause: string; remedy: string } | undefined): void {
   const tried = "restore a backup that requires encryption";
-  if (problem !== undefined) throw new NetError("unsupported", { tried, said: problem.cause, remedy: problem.remedy });
+  if (problem !== undefined)
+    throw new NetError("unsupported", { tried, reason: problem.cause, remedy: problem.remedy });
   const names = [...nodes.values()].flatMap(({ fact: { body } }) =>
     body.encryption?.publicKey === undefined || body.encryption.problem !== undefined ? body.name : [],
   );
   if (names.length === 0) return;
   throw new NetError("conflict", {
     tried,
-    said: `these nodes have no tunnel key or cannot encrypt: ${formatList(names.sort())}`,
+    reason: `these nodes have no tunnel key or cannot encrypt: ${formatList(names.sort())}`,
     remedy: "start the agent, run `dcos-net encryption set required`, and then repeat the restore",
   });
 }

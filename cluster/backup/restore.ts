@@ -128,7 +128,7 @@ function applyOverlays(current: Allocations, before: DefinitionReader, after: De
   if (problems.length > 0) {
     throw new NetError("conflict", {
       tried: "restore the backup",
-      said: `the backup's overlays conflict with this cluster (${problems.join("; ")})`,
+      reason: `the backup's overlays conflict with this cluster (${problems.join("; ")})`,
       remedy: REBUILD_REMEDY,
     });
   }

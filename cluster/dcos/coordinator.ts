@@ -30,7 +30,7 @@ export function needsStandby(
   const coordinator = findCoordinator(view, (id) => member.isAlive(id));
   const hasSuccessor = view.nodes.values().some(({ fact: { key, body } }) => {
     const outranks = body.role === "master" || key === coordinator?.key;
-    return outranks && key !== member.id && member.isAlive(key) && body.speaks.masterSince !== undefined;
+    return outranks && key !== member.id && member.isAlive(key) && body.authority.masterSince !== undefined;
   });
   return !hasSuccessor && (isSubscribed || coordinator?.key === member.id);
 }

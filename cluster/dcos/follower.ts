@@ -133,7 +133,7 @@ export class AllocationFollower {
     const hash = Bun.hash.wyhash(body);
     if (this.#latest?.leader === leader && this.#latest.hash === hash) return false;
     const value = await parseLargeJson(body).catch((cause: unknown) => {
-      throw new NetError("invalid", { tried: `read ${STATE_PATH}`, said: messageOf(cause), cause });
+      throw new NetError("invalid", { tried: `read ${STATE_PATH}`, reason: messageOf(cause), cause });
     });
     // After a failover, the module lists no hosts until the first host registers again. It then lists all hosts.
     const state = parseDcosState(isObject(value) ? { agents: [], ...value } : value, STATE_PATH);

@@ -28,8 +28,12 @@ export interface MasterListOptions extends Pick<Services, "files" | "log" | "clo
 
 /** Removes duplicates and keeps the order, which determines `zk-1.zk` to `zk-5.zk`. Throws a NetError `invalid`. */
 export function parseMasterAddresses(entries: readonly string[]): string[] {
-  const invalid = (said: string) =>
-    new NetError("invalid", { tried: OPERATION, said, remedy: "set dcos_masters to a list such as 10.0.0.1,10.0.0.2" });
+  const invalid = (reason: string) =>
+    new NetError("invalid", {
+      tried: OPERATION,
+      reason,
+      remedy: "set dcos_masters to a list such as 10.0.0.1,10.0.0.2",
+    });
   if (entries.length > MAX_MASTERS) throw invalid(`the list has more than ${MAX_MASTERS} masters`);
   const addresses = entries.map((entry) => {
     const ip = tryParseIp(entry);

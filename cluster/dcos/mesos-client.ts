@@ -71,12 +71,12 @@ export class MesosLeaderClient {
         this.#leader = await createRedirectLeaderFinder(() => [url], this.#caller).find(signal);
         return this.#leader;
       } catch (error) {
-        errors.push(`${url}: ${(error instanceof NetError && error.said) || messageOf(error)}`);
+        errors.push(`${url}: ${(error instanceof NetError && error.reason) || messageOf(error)}`);
       }
     }
     throw new NetError("unavailable", {
       tried: "find the leading Mesos master",
-      said: errors.join("; ") || "no DC/OS master is known",
+      reason: errors.join("; ") || "no DC/OS master is known",
       remedy: "check that Mesos is running and has a leader",
     });
   }

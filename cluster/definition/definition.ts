@@ -153,7 +153,7 @@ export class ClusterDefinition implements DefinitionReader {
     // Skip an unchanged value, unless the stored record is a default (version 0). Writing the same value gives the
     // record a real version, so that it takes precedence over other defaults.
     if (stored !== undefined && stored.version > 0 && Bun.deepEquals(stored.value, value)) return;
-    validate(kind.schema, value, (said) => new NetError("invalid", { tried: describeWrite(kind.name, key), said }));
+    validate(kind.schema, value, (reason) => new NetError("invalid", { tried: describeWrite(kind.name, key), reason }));
     this.#write({ kind: kind.name, key, rank: kind.rank?.(value) ?? [], version: this.#records.maxVersion + 1, value });
   }
 
@@ -206,7 +206,7 @@ export class ClusterDefinition implements DefinitionReader {
     if (problem === undefined) return { ...peers, stored: [this.self, ...peers.stored] };
     if (peers.stored.length > 0) return { ...peers, failed: [{ node: this.self, problem }, ...peers.failed] };
     const remedy = "the change is in effect, but will be lost if the agent restarts before the file can be written";
-    throw new NetError("io", { tried: "store the cluster definition", said: problem, remedy });
+    throw new NetError("io", { tried: "store the cluster definition", reason: problem, remedy });
   }
 
   async consult(isEnough: (reached: ReadonlySet<string>) => boolean): Promise<ReadonlySet<string>> {
@@ -257,10 +257,10 @@ export class ClusterDefinition implements DefinitionReader {
     // The round trip through JSON gives this node exactly the value that its peers receive.
     const json = JSON.stringify(withChanges({ ...fields, author: this.self }, listChanges(stored)));
     const entry = encodeRecord(
-      validateJson(recordSchema, json, (reason) => new NetError("invalid", { tried, said: reason })),
+      validateJson(recordSchema, json, (reason) => new NetError("invalid", { tried, reason })),
     );
     if (stored !== undefined && compareRanks(fields.rank, stored.rank) < 0) {
-      throw new NetError("conflict", { tried, said: `a record from node ${stored.author} takes precedence` });
+      throw new NetError("conflict", { tried, reason: `a record from node ${stored.author} takes precedence` });
     }
     if (!this.#fits(entry, 1) && fields.value !== undefined) throw fullError(tried);
     this.#records.add(entry);
@@ -297,5 +297,5 @@ function describeWrite(kind: string, key: string): string {
 
 function fullError(tried: string): NetError {
   const reason = `the cluster definition has reached its limit of ${MAX_RECORDS} records or ${MAX_BYTES / 2 ** 20} MiB`;
-  return new NetError("exhausted", { tried, said: reason, remedy: "delete unused pools and networks" });
+  return new NetError("exhausted", { tried, reason, remedy: "delete unused pools and networks" });
 }

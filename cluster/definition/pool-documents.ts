@@ -38,16 +38,16 @@ export class PoolDocuments {
     const definition = this.#definition;
     const tried = `${document === undefined ? "delete" : "store"} pool ${name}`;
     if (Buffer.byteLength(document ?? "") > MAX_DOCUMENT_BYTES) {
-      const said = `the definition is larger than ${MAX_DOCUMENT_BYTES / 1024} KiB`;
-      throw new NetError("invalid", { tried, said, remedy: "split the pool" });
+      const reason = `the definition is larger than ${MAX_DOCUMENT_BYTES / 1024} KiB`;
+      throw new NetError("invalid", { tried, reason, remedy: "split the pool" });
     }
     definition.requireWritable(tried);
     const exists = () => definition.get(poolKind, name)?.document !== undefined;
     const existed = exists();
     await change.store("pool", () => {
       if (exists() !== existed) {
-        const said = `a concurrent change has ${existed ? "deleted" : "created"} the pool`;
-        throw new NetError("conflict", { tried, said, remedy: "nothing was changed; see `dcos-net pool list`" });
+        const reason = `a concurrent change has ${existed ? "deleted" : "created"} the pool`;
+        throw new NetError("conflict", { tried, reason, remedy: "nothing was changed; see `dcos-net pool list`" });
       }
       const at = Math.max(this.#now(), (definition.get(poolKind, name)?.at ?? 0) + 1);
       definition.put(poolKind, name, { at, ...(document !== undefined && { document }), ...(nodes && { nodes }) });

@@ -69,10 +69,10 @@ export class DefinitionStorage {
     try {
       testWrite(files, stateDir, (files.stat(definitionPath(stateDir))?.size ?? 0) + HEADROOM_BYTES);
     } catch (cause) {
-      const reason = (cause instanceof NetError && cause.said) || messageOf(cause);
+      const reason = (cause instanceof NetError && cause.reason) || messageOf(cause);
       throw new NetError("unavailable", {
         tried,
-        said: `node ${node} cannot store changes in ${stateDir}: ${reason}`,
+        reason: `node ${node} cannot store changes in ${stateDir}: ${reason}`,
         remedy: "nothing was changed; run `dcos-net status` on that node for the fix, or use another node",
         cause,
       });

@@ -31,7 +31,7 @@ export class KeyAgreement {
   open(sealed: string, peerKey: string): string {
     const plain = openWith(this.#deriveKey(peerKey, peerKey), 0, EMPTY, Buffer.from(sealed, "base64"));
     if (plain === undefined)
-      throw new NetError("invalid", { tried: "decrypt the response", said: "authentication failed" });
+      throw new NetError("invalid", { tried: "decrypt the response", reason: "authentication failed" });
     return new TextDecoder().decode(plain);
   }
 
@@ -46,7 +46,7 @@ export class KeyAgreement {
       // Protocol input: changing this label changes the key and breaks compatibility with other nodes.
       return derive(secret, Buffer.from([this.publicKey, peerKey].sort().join(" ")), `join answer of ${sender}`);
     } catch (cause) {
-      throw new NetError("invalid", { tried: "agree on a key", said: "the peer's public key is invalid", cause });
+      throw new NetError("invalid", { tried: "agree on a key", reason: "the peer's public key is invalid", cause });
     }
   }
 }

@@ -80,7 +80,8 @@ export async function requestJoin({
     const answer = parseJoinEnvelope(await promise);
     if ("refusal" in answer) {
       const code = REFUSAL_CODES.find((known) => known === answer.refusal.code) ?? "conflict";
-      throw new NetError(code, { tried: `join through ${endpoint}`, ...answer.refusal });
+      const { said: reason, remedy } = answer.refusal;
+      throw new NetError(code, { tried: `join through ${endpoint}`, reason, remedy });
     }
     return parseJoinResponse(agreement.open(answer.sealed, answer.key));
   } finally {
@@ -101,7 +102,7 @@ const REFUSAL_CODES: readonly ErrorCode[] = ["unavailable", "permission"];
 function connectError(endpoint: string, cause: unknown): NetError {
   return new NetError("unavailable", {
     tried: `join through ${endpoint}`,
-    said: `the connection failed (${(cause as NodeJS.ErrnoException).code ?? "unknown error"})`,
+    reason: `the connection failed (${(cause as NodeJS.ErrnoException).code ?? "unknown error"})`,
     remedy: "run `dcos-net status` on that node, and then try again",
     cause,
   });
@@ -110,7 +111,7 @@ function connectError(endpoint: string, cause: unknown): NetError {
 function notANodeError(endpoint: string, reason: string): NetError {
   return new NetError("unsupported", {
     tried: `join through ${endpoint}`,
-    said: `${reason}: the peer is not a dcos-net node that accepts join tokens`,
+    reason: `${reason}: the peer is not a dcos-net node that accepts join tokens`,
     remedy: "use the address printed by `dcos-net init`, or install this release on that host",
   });
 }

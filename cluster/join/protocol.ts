@@ -151,28 +151,28 @@ export function parseJoinResponse(content: string): JoinResponse {
 function malformedMessageError(problem: string): NetError {
   return new NetError("unsupported", {
     tried: "read the peer's join message",
-    said: `malformed message (${problem})`,
+    reason: `malformed message (${problem})`,
     remedy: "run the same release of dcos-net on both hosts",
   });
 }
 
 const NEW_TOKEN_REMEDY = "create a new token on that node: dcos-net token create";
 const REJECTIONS: Readonly<
-  Record<RejectionReason, { readonly code: ErrorCode; readonly said: string; readonly remedy: string }>
+  Record<RejectionReason, { readonly code: ErrorCode; readonly reason: string; readonly remedy: string }>
 > = {
   busy: {
     code: "busy",
-    said: "the node has rejected this host too often or has too many join connections",
+    reason: "the node has rejected this host too often or has too many join connections",
     remedy: "try again in a minute",
   },
   unknown: {
     code: "permission",
-    said: "unknown token; a token is valid only on the node that created it",
+    reason: "unknown token; a token is valid only on the node that created it",
     remedy: NEW_TOKEN_REMEDY,
   },
-  expired: { code: "permission", said: "the token has expired", remedy: NEW_TOKEN_REMEDY },
-  revoked: { code: "permission", said: "the token was revoked", remedy: NEW_TOKEN_REMEDY },
-  used: { code: "permission", said: "the token has no uses left", remedy: NEW_TOKEN_REMEDY },
+  expired: { code: "permission", reason: "the token has expired", remedy: NEW_TOKEN_REMEDY },
+  revoked: { code: "permission", reason: "the token was revoked", remedy: NEW_TOKEN_REMEDY },
+  used: { code: "permission", reason: "the token has no uses left", remedy: NEW_TOKEN_REMEDY },
 };
 
 export function rejectionError(endpoint: string, reason: RejectionReason): NetError {

@@ -73,7 +73,7 @@ export function createJoinServer({
         const remedy = "run `dcos-net status` on that node, and retry when it is healthy";
         throw new NetError("unavailable", {
           tried: "add the host to the cluster",
-          said: "the node that created the token has no overlay assignment yet",
+          reason: "the node that created the token has no overlay assignment yet",
           remedy,
         });
       }
@@ -123,7 +123,7 @@ function rejectClone({ id }: JoinRequest, from: string, members: Iterable<KnownM
   if (duplicate === undefined || parseEndpoint(duplicate.address).host === from) return;
   throw new NetError("conflict", {
     tried: "add the host to the cluster",
-    said: `the node at ${parseEndpoint(duplicate.address).host} already has ID ${id}: one host is a clone of the other`,
+    reason: `the node at ${parseEndpoint(duplicate.address).host} already has ID ${id}: one host is a clone of the other`,
     remedy: "on the new host, run: dcos-net cleanup --state",
   });
 }

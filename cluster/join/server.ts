@@ -96,7 +96,7 @@ class JoinSession {
     if (this.#isDone) return;
     try {
       if (this.#received > MAX_BYTES) {
-        throw new NetError("invalid", { tried: "read the join request", said: "the request is too large" });
+        throw new NetError("invalid", { tried: "read the join request", reason: "the request is too large" });
       }
       const sealed = this.#connection === undefined ? this.#readFingerprint(bytes) : bytes;
       const [request] = this.#connection?.receive(sealed) ?? [];
@@ -149,7 +149,7 @@ class JoinSession {
     } catch (error) {
       if (!(error instanceof NetError)) throw error;
       log.warn("host not let in", { ...host, problem: error.message });
-      const { said: reason = error.tried, remedy = "try again with a new token" } = error;
+      const { reason = error.tried, remedy = "try again with a new token" } = error;
       return { refusal: { said: reason, remedy, code: error.code } };
     }
   }

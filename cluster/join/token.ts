@@ -36,7 +36,7 @@ export function deriveTokenKey(text: string): ClusterKey {
   if (digits === undefined) {
     throw new NetError("invalid", {
       tried: "use this token",
-      said: `the format is invalid: a token is ${PREFIX} followed by ${2 * SECRET_BYTES} hexadecimal digits`,
+      reason: `the format is invalid: a token is ${PREFIX} followed by ${2 * SECRET_BYTES} hexadecimal digits`,
       remedy:
         "copy the complete token from the output of `dcos-net init`, `dcos-net token create` or `dcos-net token generate`",
     });

@@ -99,12 +99,12 @@ export class JoinTokens {
       const previous = this.get(token);
       if (previous?.revoked !== undefined) {
         const remedy = "generate another token: dcos-net token generate";
-        throw new NetError("permission", { tried: "register the token", said: "the token was revoked", remedy });
+        throw new NetError("permission", { tried: "register the token", reason: "the token was revoked", remedy });
       }
       if (records.filter((record) => this.problemOf(record) === undefined).length >= MAX_TOKENS) {
         throw new NetError("exhausted", {
           tried: "create a token",
-          said: `this node already has ${MAX_TOKENS} valid tokens`,
+          reason: `this node already has ${MAX_TOKENS} valid tokens`,
           remedy: "revoke the unneeded tokens with `dcos-net token revoke`",
         });
       }

@@ -163,7 +163,7 @@ export class Appointments {
     if (this.#configuredStore() === redacted) return config.overlay_store;
     throw new NetError("unavailable", {
       tried: `connect to ${redacted}`,
-      said: `no reachable master has the ${engineOf(redacted)} password`,
+      reason: `no reachable master has the ${engineOf(redacted)} password`,
       remedy: "start another master, or supply the URL again: `dcos-net store move URL`",
     });
   }

@@ -99,8 +99,8 @@ export class ChangeOrder {
     const { tried } = request;
     const entry = encodeLogEntry(records);
     if (entry.length > MAX_ENTRY_BYTES) {
-      const said = `the change is too large for ${engine}`;
-      throw new NetError("exhausted", { tried, said, remedy: "nothing was changed; make several smaller changes" });
+      const reason = `the change is too large for ${engine}`;
+      throw new NetError("exhausted", { tried, reason, remedy: "nothing was changed; make several smaller changes" });
     }
     const { verdict, failure } = await this.#askLeader(request, async (leader) => {
       const converted = definition.converter?.propose(leader, records);
@@ -112,7 +112,7 @@ export class ChangeOrder {
     // The failed call may have stored the change, and a later change may have replaced it.
     throw new NetError("timeout", {
       tried,
-      said: `${engine} has not confirmed the change (${failure})`,
+      reason: `${engine} has not confirmed the change (${failure})`,
       remedy: "it may still take effect; check `dcos-net status`, and run the command again",
     });
   }
@@ -133,8 +133,8 @@ export class ChangeOrder {
         if (verdict === undefined) failure = `${nodeName(member, leader)} did not respond`;
         else if (verdict !== "not-leader") return { verdict, failure };
       } catch (error) {
-        const { said, message } = asNetError(error);
-        failure = `${nodeName(member, leader)}: ${said ?? message}`;
+        const { reason, message } = asNetError(error);
+        failure = `${nodeName(member, leader)}: ${reason ?? message}`;
       }
     }
     return { verdict: "not-leader", failure };
@@ -160,7 +160,7 @@ export class ChangeOrder {
     const detail = problem === undefined ? failure : `${master?.body.name}: ${problem}`;
     return new NetError("unavailable", {
       tried,
-      said: `this node reaches no master that leads in ${engine}${detail === undefined ? "" : ` (${detail})`}`,
+      reason: `this node reaches no master that leads in ${engine}${detail === undefined ? "" : ` (${detail})`}`,
       remedy: `nothing was changed; check \`dcos-net status\` and try again${force === undefined ? "" : ", or pass --force"}`,
     });
   }

@@ -130,7 +130,7 @@ function watchForExistingCluster(context: MastersContext, term: Term): void {
 function emptyStoreError({ records }: StoredAllocations): NetError {
   return new NetError("conflict", {
     tried: "become the overlay leader",
-    said: `the store is empty, but ${records.length} nodes have assignments from an earlier store`,
+    reason: `the store is empty, but ${records.length} nodes have assignments from an earlier store`,
     remedy: "set overlay_store to the previous store, or fill the new store: `dcos-net store move URL`",
   });
 }
@@ -150,7 +150,7 @@ async function claimFileStore(context: MastersContext, appointments: Appointment
   if (others.length > 0) {
     throw new NetError("conflict", {
       tried: "become the overlay leader using a file store",
-      said: `a file store supports only one master, but the cluster has other masters: ${others.slice(0, MAX_NAMES_SHOWN).join(", ")}`,
+      reason: `a file store supports only one master, but the cluster has other masters: ${others.slice(0, MAX_NAMES_SHOWN).join(", ")}`,
       remedy: others.some((id) => member.isAlive(id))
         ? "select one master with `dcos-net node promote NODE`, or share etcd or ZooKeeper with `dcos-net store move URL`"
         : "restart those masters; if they are lost, run `dcos-net node promote` on this node",

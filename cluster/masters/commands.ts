@@ -73,7 +73,7 @@ export class MasterCommands implements MasterOperations {
     if (!member.isAlive(node)) {
       throw new NetError("unavailable", {
         tried,
-        said: "the node is not reachable",
+        reason: "the node is not reachable",
         remedy: "choose a node that `dcos-net node ls` lists as alive",
       });
     }
@@ -95,7 +95,7 @@ export class MasterCommands implements MasterOperations {
     if (isOnlyMaster && nodeFact(member, node)?.body.role === "master") {
       throw new NetError("conflict", {
         tried,
-        said: "no other master can take over",
+        reason: "no other master can take over",
         remedy: "promote another node first: `dcos-net node promote NODE`",
       });
     }
@@ -182,7 +182,11 @@ export class MasterCommands implements MasterOperations {
     recordAssignments(this.#context);
     if (activeNetwork(definition) === undefined && this.#context.initialNetwork === undefined) {
       const remedy = "run the command on a node that has a subnet";
-      throw new NetError("unavailable", { tried, said: "the node has not received the cluster's allocations", remedy });
+      throw new NetError("unavailable", {
+        tried,
+        reason: "the node has not received the cluster's allocations",
+        remedy,
+      });
     }
     const change = this.#openChange(tried);
     await this.#appointments.appointSelf(store, change);
@@ -191,7 +195,7 @@ export class MasterCommands implements MasterOperations {
     const winner = this.#appointments.current();
     if (winner?.store !== redactPasswords(store) || this.#appointments.role() !== "master") {
       const reason = `a simultaneous command on ${nodeName(member, winner?.master ?? "")} took precedence`;
-      throw new NetError("conflict", { tried, said: reason, remedy: "check the result with `dcos-net store show`" });
+      throw new NetError("conflict", { tried, reason, remedy: "check the result with `dcos-net store show`" });
     }
     return this.#localStatus();
   }
@@ -225,18 +229,18 @@ export class MasterCommands implements MasterOperations {
     if (leader === undefined) {
       throw new NetError("unavailable", {
         tried,
-        said: "the cluster has no leader",
+        reason: "the cluster has no leader",
         remedy: "start a master, or run `dcos-net node promote`",
       });
     }
     if (isDcosNodeId(node)) {
       const remedy = "renumber the other node in the conflict";
-      throw new NetError("conflict", { tried, said: "DC/OS allocates the addresses of this node", remedy });
+      throw new NetError("conflict", { tried, reason: "DC/OS allocates the addresses of this node", remedy });
     }
     if (!member.isAlive(node)) {
       throw new NetError("unavailable", {
         tried,
-        said: "the node is not reachable",
+        reason: "the node is not reachable",
         remedy: `start the node, or run \`dcos-net node forget ${node}\``,
       });
     }
@@ -244,7 +248,7 @@ export class MasterCommands implements MasterOperations {
     if (!hasConflict && leader.registry.records.has(node)) {
       throw new NetError("conflict", {
         tried,
-        said: "there is no conflict to resolve, because no other node holds the same addresses",
+        reason: "there is no conflict to resolve, because no other node holds the same addresses",
         remedy: "nothing was changed",
       });
     }
@@ -254,7 +258,7 @@ export class MasterCommands implements MasterOperations {
     if (record === undefined) {
       throw new NetError("exhausted", {
         tried,
-        said: "the leader could not allocate other addresses",
+        reason: "the leader could not allocate other addresses",
         remedy: "release unused subnets with `dcos-net node forget NODE`",
       });
     }
@@ -326,7 +330,7 @@ export class MasterCommands implements MasterOperations {
     const reason = problem === undefined ? pending : `${pending}: ${problem}`;
     throw new NetError("timeout", {
       tried,
-      said: reason,
+      reason,
       remedy: "check `dcos-net status`, and then repeat the command",
     });
   }

@@ -58,7 +58,7 @@ export function nodeName(member: MastersMember, id: string): string {
 }
 
 export function nodeEpoch(node: NodeFact | undefined): number {
-  return node?.body.speaks.overlayEpoch ?? 0;
+  return node?.body.authority.overlayEpoch ?? 0;
 }
 
 /** Returns the nodes that match, with the latest leader first. */

@@ -195,7 +195,7 @@ export class Leadership {
     const isInTransit = body.allocated === true && this.#options.definition.record(allocationKind, id) === undefined;
     if (this.#isForgotten(id) || (isInTransit && !this.leader()?.registry.records.has(id))) return undefined;
     const addresses = underlayAddresses(body.addresses.map(parseIp));
-    return addresses && { id, ...addresses, allocationRequest: body.wish };
+    return addresses && { id, ...addresses, allocationRequest: body.allocationRequest };
   }
 
   #desiredNetwork(inForce: OverlayNetwork | undefined): OverlayNetwork {
@@ -203,7 +203,7 @@ export class Leadership {
     if (network !== undefined) return desiredNetwork(this.#options.definition, network);
     throw new NetError("unavailable", {
       tried: "become the overlay leader",
-      said: "this node has not received the cluster's overlays",
+      reason: "this node has not received the cluster's overlays",
       remedy: "promote a node that has a subnet: `dcos-net node promote NODE`",
     });
   }

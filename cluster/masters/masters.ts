@@ -286,7 +286,7 @@ export class Masters implements MasterControl {
     showStoredAssignments(member.view, definition);
     const allocated = definition.get(allocationKind, member.id) !== undefined;
     const isStandby = this.role === "master" && this.#appointments.store() !== "file" && this.leader() === undefined;
-    ownFacts.publishRole({ role: this.role, wish: this.#allocationRequest(), allocated }, isStandby);
+    ownFacts.publishRole({ role: this.role, allocationRequest: this.#allocationRequest(), allocated }, isStandby);
   }
 
   /** A host that has had subnets continues to request them after its `role` setting is changed to `master`. */

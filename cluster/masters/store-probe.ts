@@ -16,7 +16,7 @@ export async function prepareEngine(context: StoreContext, url: string, current:
   const { definition, clock } = context;
   const tried = `use ${redactPasswords(url)}`;
   const inUse = (reason: string) =>
-    new NetError("conflict", { tried, said: reason, remedy: "choose another path; the store was not moved" });
+    new NetError("conflict", { tried, reason, remedy: "choose another path; the store was not moved" });
   const abort = new AbortController();
   const cancel = clock.schedule(PROBE_TIMEOUT_MS, () => abort.abort());
   let hasLeader = false;
@@ -29,7 +29,7 @@ export async function prepareEngine(context: StoreContext, url: string, current:
       if (hasLeader) return undefined;
       if (!abort.signal.aborted) throw error;
       const remedy = `check that the masters can reach ${engineOf(url)}; nothing was changed`;
-      throw new NetError("timeout", { tried, said: `${engineOf(url)} did not respond`, remedy });
+      throw new NetError("timeout", { tried, reason: `${engineOf(url)} did not respond`, remedy });
     })
     .finally(cancel);
   if (term === undefined) {

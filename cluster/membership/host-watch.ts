@@ -186,7 +186,7 @@ function findLink(present: readonly LinkAddress[], ip: Ip): string | undefined {
 function unreachablePeersError(candidate: Ip): NetError {
   return new NetError("invalid", {
     tried: "find the address of this node",
-    said: `the previous address is gone, and ${formatIp(candidate)} does not reach any other node`,
+    reason: `the previous address is gone, and ${formatIp(candidate)} does not reach any other node`,
     remedy: "check the network link and the routes of this host",
   });
 }

@@ -1,3 +1,4 @@
+import { toWireForm } from "../../facts/codec.ts";
 import { type Fact, factName, isNameOfKind } from "../../facts/fact.ts";
 import { changesFromGossip, type GossipedValue } from "../../facts/gossiped.ts";
 import { Publisher } from "../../facts/publisher.ts";
@@ -127,7 +128,10 @@ export class ClusterMember {
       contacts: options.contacts,
       translation: options.translation,
       emit: (event) => this.#onEvent(event),
-      decoded: (owner, name) => this.view.getFact(owner, name),
+      decoded: (owner, name) => {
+        const fact = this.view.getFact(owner, name);
+        return fact && toWireForm(fact);
+      },
       isInUse: (node) => this.view.isServing(node),
       ...(state === undefined
         ? {}

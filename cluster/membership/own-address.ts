@@ -214,7 +214,7 @@ function unusableAddressError(text: string, present: readonly LinkAddress[]): Ne
   );
   return new NetError("invalid", {
     tried: text === "" ? "find the address of this node" : `use ${text.slice(0, 60)} as the address of this node`,
-    said: explainUnusableAddress(text, names),
+    reason: explainUnusableAddress(text, names),
     ...((text === "" || tryParseIp(text) !== undefined) && { errno: "EADDRNOTAVAIL" }),
     remedy: "set advertise_address to the IPv4 or IPv6 address at which the other nodes can reach this node",
   });

@@ -103,9 +103,9 @@ function routeCall(nat: PeerServicesOptions["nat"], node: string, advertised: st
   const tried = `query node ${node}`;
   if (nat.isSeparated(node)) {
     const remedy = "run the command on a node with a public address";
-    throw new NetError("unavailable", { tried, said: "that node and this node are behind different NATs", remedy });
+    throw new NetError("unavailable", { tried, reason: "that node and this node are behind different NATs", remedy });
   }
   const endpoint = nat.routeConnection(advertised);
   if (endpoint !== undefined) return endpoint;
-  throw new NetError("unavailable", { tried, said: "the node is behind NAT, and no path to it is known yet" });
+  throw new NetError("unavailable", { tried, reason: "the node is behind NAT, and no path to it is known yet" });
 }

@@ -44,8 +44,8 @@ export function requireCurrentPeer(
 
 /** The code is not `unsupported`, which callers take for a feature that is turned off. */
 export function outdatedError(tried: string, names: readonly string[]): NetError {
-  const said = `dcos-net is older than ${PREVIOUS_VERSION} on ${formatList(names.toSorted())}`;
-  return new NetError("conflict", { tried, said, remedy: UPGRADE_REMEDY });
+  const reason = `dcos-net is older than ${PREVIOUS_VERSION} on ${formatList(names.toSorted())}`;
+  return new NetError("conflict", { tried, reason, remedy: UPGRADE_REMEDY });
 }
 
 /** Such a node shares its tunnel with DC/OS, so it has no policies, encryption, canary, multicast or NAT peers. */

@@ -46,5 +46,5 @@ export function isHostname(text: string): boolean {
 
 function invalidSeedError(text: string, reason: string): NetError {
   const remedy = "use a list such as 10.0.0.1,10.0.0.2,10.0.0.3";
-  return new NetError("invalid", { tried: `join through ${JSON.stringify(text.slice(0, 80))}`, said: reason, remedy });
+  return new NetError("invalid", { tried: `join through ${JSON.stringify(text.slice(0, 80))}`, reason, remedy });
 }

@@ -151,7 +151,7 @@ export function readObject(content: Uint8Array | string, source: string): Object
   } catch (error) {
     if (!(error instanceof DocumentError)) throw error;
     const remedy = "correct the file; the current configuration remains in effect";
-    throw new NetError("invalid", { tried: `use ${source}`, said: error.message, remedy });
+    throw new NetError("invalid", { tried: `use ${source}`, reason: error.message, remedy });
   }
 }
 
@@ -164,7 +164,7 @@ export function invalidConfigError(source: string, problems: readonly Problem[],
   const more = distinct.length - shown.length;
   return new NetError("invalid", {
     tried: `use ${source}`,
-    said: `${shown.join("; ")}${more > 0 ? `; and ${more} more problems` : ""}`,
+    reason: `${shown.join("; ")}${more > 0 ? `; and ${more} more problems` : ""}`,
     remedy: "correct the listed keys; the current configuration remains in effect",
   });
 }

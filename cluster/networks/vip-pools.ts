@@ -42,7 +42,7 @@ function parsePool(setting: string, text: string, family: Family): VipPool | und
   if (isPool) return { min, max };
   throw new NetError("invalid", {
     tried: `use the setting ${setting}`,
-    said: `${JSON.stringify(text.slice(0, 100))} is not a range of IPv${family} addresses`,
+    reason: `${JSON.stringify(text.slice(0, 100))} is not a range of IPv${family} addresses`,
     remedy: `specify a range such as ${family === 4 ? "10.239.0.0-10.239.255.255" : "fd01:c::-fd01:c::ffff:ffff:ffff:ffff"}`,
   });
 }

@@ -27,13 +27,12 @@ export class RpcDispatcher implements Rpc {
     const response =
       node === this.#self ? this.dispatch(method.name, request, node) : this.#send(node, method, request);
     return validate(method.response, await response, (reason) => {
-      return new NetError("invalid", { tried: `read the ${method.name} response from node ${node}`, said: reason });
+      return new NetError("invalid", { tried: `read the ${method.name} response from node ${node}`, reason });
     });
   }
 
   handle<Request, Response>(method: RpcMethod<Request, Response>, handler: MethodHandler<Request, Response>) {
-    const invalid = (reason: string) =>
-      new NetError("invalid", { tried: `read the ${method.name} request`, said: reason });
+    const invalid = (reason: string) => new NetError("invalid", { tried: `read the ${method.name} request`, reason });
     const validating = (request: unknown, caller: string) =>
       handler(validate(method.request, request, invalid), caller);
     this.#handlers.set(method.name, validating);
@@ -48,13 +47,13 @@ export class RpcDispatcher implements Rpc {
     this.#checkPeer(caller, tried);
     const handler = this.#handlers.get(name);
     if (handler !== undefined) return handler(request, caller);
-    throw new NetError("unsupported", { tried, said: "the node does not serve this method" });
+    throw new NetError("unsupported", { tried, reason: "the node does not serve this method" });
   }
 }
 
 export async function rejectRemoteCall(node: string): Promise<never> {
   throw new NetError("unsupported", {
     tried: `query node ${node}`,
-    said: "a static cluster does not support peer RPC",
+    reason: "a static cluster does not support peer RPC",
   });
 }

@@ -67,15 +67,11 @@ function deriveProof({ material }: ClusterKey, side: Side, binding: Uint8Array):
 export function encodeMessage(message: object, tried: string): string {
   const json = JSON.stringify(message);
   if (Buffer.byteLength(json) <= MAX_MESSAGE_BYTES) return json;
-  throw new NetError("invalid", { tried, said: `the message exceeds ${MAX_RPC_BYTES} bytes` });
+  throw new NetError("invalid", { tried, reason: `the message exceeds ${MAX_RPC_BYTES} bytes` });
 }
 
 export function encodeFailure(error: unknown, operation: string): string {
-  const {
-    code,
-    tried,
-    said: reason,
-    remedy,
-  } = error instanceof NetError ? error : new NetError("internal", { tried: operation, said: messageOf(error) });
+  const { code, tried, reason, remedy } =
+    error instanceof NetError ? error : new NetError("internal", { tried: operation, reason: messageOf(error) });
   return JSON.stringify({ error: { code, tried, said: reason, remedy } });
 }

@@ -7,8 +7,8 @@ export const DEFAULT_RPC_TIMEOUT_MS = 10_000;
 
 /** The other node sent no response. In contrast, a plain NetError with the same code can come from the handler. */
 export class NoResponseError extends NetError {
-  constructor(code: "unavailable" | "timeout", tried: string, said: string, cause?: unknown) {
-    super(code, { tried, said, remedy: "run `dcos-net status` on that node, and then try again", cause });
+  constructor(code: "unavailable" | "timeout", tried: string, reason: string, cause?: unknown) {
+    super(code, { tried, reason, remedy: "run `dcos-net status` on that node, and then try again", cause });
   }
 }
 

@@ -111,7 +111,7 @@ export class TlsTransport {
   async #call(node: string, method: RpcMethod<unknown, unknown>, body: unknown): Promise<unknown> {
     const { clock, endpointOf } = this.#options;
     const tried = `call ${method.name} on node ${node}`;
-    if (this.#isStopped) throw new NetError("unavailable", { tried, said: "the agent is stopping" });
+    if (this.#isStopped) throw new NetError("unavailable", { tried, reason: "the agent is stopping" });
     const request = encodeMessage({ method: method.name, body }, tried);
     const endpoint = endpointOf(node);
     const call = new AbortController();
@@ -122,7 +122,10 @@ export class TlsTransport {
       await this.#greet(channel, node, endpoint, tried);
       channel.send(request);
       const reply = await readMessage(channel, replySchema, MAX_MESSAGE_BYTES);
-      if (reply.error !== undefined) throw new NetError(reply.error.code, reply.error);
+      if (reply.error !== undefined) {
+        const { code, said: reason, ...details } = reply.error;
+        throw new NetError(code, { ...details, ...(reason !== undefined && { reason }) });
+      }
       return reply.body;
     } catch (error) {
       if (error instanceof NetError) throw error;
@@ -182,14 +185,14 @@ export class TlsTransport {
     if (verdict !== "trusted")
       throw new NetError("permission", {
         tried,
-        said: `that node ${REJECTIONS[verdict]}`,
+        reason: `that node ${REJECTIONS[verdict]}`,
         remedy: "run `dcos-net status` on that node",
       });
     identities().recordVerdict(hello.verdict, hello.generation);
     if (hello.verdict !== "trusted")
       throw new NetError("permission", {
         tried,
-        said: `this node ${REJECTIONS[hello.verdict]}`,
+        reason: `this node ${REJECTIONS[hello.verdict]}`,
         remedy: "run `dcos-net status` on this node",
       });
   }

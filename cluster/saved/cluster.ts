@@ -85,5 +85,5 @@ export function loadSavedStaticView(files: Files, stateDir: string, cluster: Clu
 
 export function missingStateError(path: string, reason: string): NetError {
   const remedy = "run `dcos-net status`, or select a static cluster with --nodes FILE";
-  return new NetError("not-found", { tried: `read the cluster state from ${path}`, said: reason, remedy });
+  return new NetError("not-found", { tried: `read the cluster state from ${path}`, reason, remedy });
 }

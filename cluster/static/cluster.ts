@@ -93,7 +93,7 @@ export class StaticCluster implements ClusterSource {
       name,
       role: "agent",
       addresses,
-      wish: STATIC_REQUEST,
+      allocationRequest: STATIC_REQUEST,
       versions: { "dcos-net": VERSION, linux },
       bootId,
       protocol: PROTOCOL,
@@ -187,7 +187,7 @@ export class StaticCluster implements ClusterSource {
     const reason = `the cluster's membership is defined in ${this.origin}`;
     throw new NetError("unsupported", {
       tried: "forget nodes",
-      said: reason,
+      reason,
       remedy: "remove the nodes from that file",
     });
   }

@@ -43,8 +43,14 @@ export function diffStaticFacts(before: readonly Fact[], after: readonly Fact[])
 }
 
 function buildNodeBody(node: ClusterNode) {
-  const defaults = { versions: {}, speaks: { agents: [] } };
-  return { name: node.name, role: "agent" as const, addresses: nodeAddresses(node), wish: STATIC_REQUEST, ...defaults };
+  const defaults = { versions: {}, authority: { agents: [] } };
+  return {
+    name: node.name,
+    role: "agent" as const,
+    addresses: nodeAddresses(node),
+    allocationRequest: STATIC_REQUEST,
+    ...defaults,
+  };
 }
 
 function buildStaticAssignment(node: ClusterNode, cluster: Cluster) {

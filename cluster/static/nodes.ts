@@ -28,7 +28,7 @@ export function readCluster(path: string, node: string, host: RangeSettings, log
   if (content === undefined) {
     throw new NetError("not-found", {
       tried: `read nodes file ${path}`,
-      said: "the file does not exist",
+      reason: "the file does not exist",
       remedy: "create the file, select another with --nodes FILE, or set cluster_secret_file to use gossip instead",
     });
   }
@@ -39,7 +39,7 @@ export function readCluster(path: string, node: string, host: RangeSettings, log
   if (cluster.nodes.some(({ name }) => name === node)) return cluster;
   throw new NetError("not-found", {
     tried: `find node ${JSON.stringify(node)} in ${path}`,
-    said: "the file has no node with this name",
+    reason: "the file has no node with this name",
     remedy: "add the node to the file, or pass this host's listed name with --node",
   });
 }

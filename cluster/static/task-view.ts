@@ -28,7 +28,7 @@ export function createTaskView({ directory, node, addresses, bootId, files, log,
   publisher.put({
     kind: "node",
     key: node,
-    body: { name: node, role: "agent", addresses, wish: allocationRequest, versions: {}, speaks: authority },
+    body: { name: node, role: "agent", addresses, allocationRequest, versions: {}, authority },
   });
   publisher.flush();
   const agent = { id: node, addresses };

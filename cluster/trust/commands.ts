@@ -66,7 +66,7 @@ export class TrustCommands {
   }
 
   /** Explains why the cluster rejects this node. Returns undefined if the node is trusted. */
-  rejection(): { readonly said: string; readonly remedy: string } | undefined {
+  rejection(): { readonly reason: string; readonly remedy: string } | undefined {
     const { identities, member, publicKey } = this.#options;
     return describeRejection(identities.ownVerdict(), member.id, publicKey);
   }
@@ -84,7 +84,7 @@ export class TrustCommands {
     if (node === member.id) {
       throw new NetError("conflict", {
         tried,
-        said: "a node cannot remove itself",
+        reason: "a node cannot remove itself",
         remedy: "run the command on another node",
       });
     }
@@ -105,13 +105,13 @@ export class TrustCommands {
     if (this.#findNode(node, tried).identity === "removed") {
       throw new NetError("conflict", {
         tried,
-        said: "the node was removed",
+        reason: "the node was removed",
         remedy: `on that host, ${describeRejoin(node)}`,
       });
     }
     if (member.isAlive(node) && findNodeBody(member, node)?.keys?.identity !== publicKey) {
       const remedy = "copy the command from the output of `dcos-net status` on that node";
-      throw new NetError("conflict", { tried, said: "the node does not use this key", remedy });
+      throw new NetError("conflict", { tried, reason: "the node does not use this key", remedy });
     }
     definition.requireWritable(tried);
     identities.replace(node, publicKey);
@@ -125,11 +125,11 @@ export class TrustCommands {
     const verdict = this.#options.identities.ownVerdict();
     if (verdict === "removed" || verdict === "unknown") {
       const reason = "the node that created the token is no longer a member of the cluster";
-      throw new NetError("permission", { tried, said: reason, remedy: "create a token on another node" });
+      throw new NetError("permission", { tried, reason, remedy: "create a token on another node" });
     }
     if (!keyring.isRotating) return { secret: keyring.primary, fingerprint: keyring.fingerprint(keyring.primary) };
     const remedy = "try again when `dcos-net secret ls` shows that the rotation is complete";
-    throw new NetError("unavailable", { tried, said: "the cluster secret is being rotated", remedy });
+    throw new NetError("unavailable", { tried, reason: "the cluster secret is being rotated", remedy });
   }
 
   /** Returns the nodes that are still gossip members or still have an allocation that the cluster can release. */
@@ -148,7 +148,7 @@ export class TrustCommands {
     definition.requireWritable(tried, excluded);
     if (!isSettled() || definition.syncState === "pending") {
       const reason = "this node has not completed its initial sync";
-      throw new NetError("unavailable", { tried, said: reason, remedy: "try again in a few seconds" });
+      throw new NetError("unavailable", { tried, reason, remedy: "try again in a few seconds" });
     }
     // The pin of a node that has just joined may not have arrived yet.
     if (this.#listNodes().some(({ identity, status }) => identity === "unknown" && status === "alive")) {
@@ -160,7 +160,7 @@ export class TrustCommands {
     );
     if (untrusted.length > 0) {
       const reason = `the identity keys of these nodes are not pinned: ${nameNodes(untrusted)}`;
-      throw new NetError("conflict", { tried, said: reason, remedy: "run `dcos-net status` on these nodes" });
+      throw new NetError("conflict", { tried, reason, remedy: "run `dcos-net status` on these nodes" });
     }
     const ahead = rotator.peersAhead().find((node) => node !== excluded);
     if (ahead !== undefined) await rotator.fetchFrom(ahead);
@@ -176,7 +176,7 @@ export class TrustCommands {
     if (found !== undefined) return found;
     throw new NetError("not-found", {
       tried,
-      said: "no node has this ID",
+      reason: "no node has this ID",
       remedy: "run `dcos-net secret ls` to list the IDs",
     });
   }
@@ -222,7 +222,7 @@ export function describeLiveRemoval(node: string): string {
 }
 
 export const REMOVAL_NOTICE = {
-  said: "this node was removed from the cluster with `dcos-net node remove`",
+  reason: "this node was removed from the cluster with `dcos-net node remove`",
   remedy: `to rejoin, ${REJOIN}`,
 };
 
@@ -235,12 +235,13 @@ function describeRejection(verdict: Verdict, node: string, publicKey: string) {
       return { ...REMOVAL_NOTICE, remedy: `to rejoin, ${describeRejoin(node)}` };
     case "unknown":
       return {
-        said: "the cluster has rotated its secret and does not trust this node: the host was removed, missed a manual rotation, or joined with an outdated secret",
+        reason:
+          "the cluster has rotated its secret and does not trust this node: the host was removed, missed a manual rotation, or joined with an outdated secret",
         remedy: `after a manual rotation, copy the current secret file and reload the agent; otherwise, to rejoin, ${describeRejoin(node)}`,
       };
     case "mismatch":
       return {
-        said: "this node's identity key differs from the key that the cluster has pinned",
+        reason: "this node's identity key differs from the key that the cluster has pinned",
         remedy: `restore identity.pem in the state directory and restart the agent, or run this on another node: dcos-net node trust ${node} ${publicKey}`,
       };
   }

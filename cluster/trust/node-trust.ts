@@ -141,14 +141,14 @@ export class NodeTrust {
     const { member } = this.#options;
     const tried = `query node ${node}`;
     const endpoint = findMember(member, node)?.address ?? this.identities.pin(node)?.address;
-    if (!endpoint) throw new NetError("unavailable", { tried, said: "the node's address is unknown" });
+    if (!endpoint) throw new NetError("unavailable", { tried, reason: "the node's address is unknown" });
     return endpoint;
   }
 
   /** Explains why the cluster rejects this node. Returns undefined if the node is trusted. */
   problem(): string | undefined {
     const rejection = this.commands.rejection();
-    return rejection && `${rejection.said}; ${rejection.remedy}`;
+    return rejection && `${rejection.reason}; ${rejection.remedy}`;
   }
 
   /** Rereads the secret files. Rejects and keeps the current secrets if a file is unusable. */

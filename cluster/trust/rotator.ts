@@ -75,7 +75,10 @@ export class SecretRotator {
     rpc.handle(FETCH_SECRET, (version, caller) => {
       // The caller may have been removed since its handshake.
       if (identities.check(caller) !== "trusted") {
-        throw new NetError("permission", { tried: "fetch the cluster secret", said: `node ${caller} is not trusted` });
+        throw new NetError("permission", {
+          tried: "fetch the cluster secret",
+          reason: `node ${caller} is not trusted`,
+        });
       }
       const { rotation, newest: secret, primary } = keyring;
       return {
@@ -227,7 +230,7 @@ export class SecretRotator {
   #serialize(change: () => Promise<void>): Promise<void> {
     const result = this.#queue.then(() => {
       if (!this.#isStopped) return change();
-      throw new NetError("unavailable", { tried: "change the cluster secret", said: "the agent is stopping" });
+      throw new NetError("unavailable", { tried: "change the cluster secret", reason: "the agent is stopping" });
     });
     this.#queue = result.catch(() => {});
     return result;

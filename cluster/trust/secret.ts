@@ -53,12 +53,12 @@ export function readSecret(files: Files, path: string): Uint8Array {
   const bytes = files.read(path, MAX_SECRET);
   if (bytes === undefined) {
     const remedy = `create a secret and copy it to all nodes: (umask 077; head -c 32 /dev/urandom | base64 > ${path})`;
-    throw new NetError("not-found", { tried, said: "the file does not exist", remedy });
+    throw new NetError("not-found", { tried, reason: "the file does not exist", remedy });
   }
   const mode = statSync(path).mode & 0o777;
   if ((mode & GROUP_AND_OTHER_BITS) !== 0) {
     const reason = `the file is accessible to other users (mode ${mode.toString(8).padStart(4, "0")})`;
-    throw new NetError("permission", { tried, said: reason, remedy: `chmod 600 ${path}` });
+    throw new NetError("permission", { tried, reason, remedy: `chmod 600 ${path}` });
   }
   return trimTrailingWhitespace(bytes);
 }

@@ -74,8 +74,8 @@ export class Drains {
       const view = facts.view.snapshot();
       const missing = ids.find((id) => !exists(view, { target, id }));
       if (missing !== undefined) {
-        const said = `no such ${target}${ids.length > 1 ? `: ${missing.slice(0, 200)}` : ""}`;
-        throw new NetError("not-found", { tried, said, remedy: `see \`dcos-net ${target} ls\`` });
+        const reason = `no such ${target}${ids.length > 1 ? `: ${missing.slice(0, 200)}` : ""}`;
+        throw new NetError("not-found", { tried, reason, remedy: `see \`dcos-net ${target} ls\`` });
       }
       const own = indexDrains(this.#listOf(facts.id));
       drains = [...new Set(ids)].map((id) => own.get(keyOf({ target, id })) ?? describe(view, { target, id, since }));
@@ -184,7 +184,7 @@ function makeRoom(drains: readonly DrainBody[], view: Snapshot, tried: string): 
   });
   if (excess <= 0) return kept;
   const remedy = "cancel some drains, drain whole nodes, or use another node";
-  throw new NetError("exhausted", { tried, said: `this node would have ${kept.length} drains`, remedy });
+  throw new NetError("exhausted", { tried, reason: `this node would have ${kept.length} drains`, remedy });
 }
 
 function notOwnedError(
@@ -198,17 +198,17 @@ function notOwnedError(
   );
   if (owners.length === 0) {
     const remedy = "see `dcos-net drain ls`";
-    return new NetError("not-found", { tried, said: `the ${target} is not drained`, remedy });
+    return new NetError("not-found", { tried, reason: `the ${target} is not drained`, remedy });
   }
   const remedy = `cancel the drain on ${[...new Set(owners)].join(", ")}, or first forget a node that is lost`;
-  return new NetError("conflict", { tried, said: "the drain was created on another node", remedy });
+  return new NetError("conflict", { tried, reason: "the drain was created on another node", remedy });
 }
 
 function requireBackends(cutOff: readonly string[], tried: string): void {
   if (cutOff.length === 0) return;
   throw new NetError("conflict", {
     tried,
-    said: `the load balancers would have no backend for ${formatList(cutOff)}`,
+    reason: `the load balancers would have no backend for ${formatList(cutOff)}`,
     remedy: "start another replica first, or pass --force to take the service offline; nothing was changed",
   });
 }

@@ -53,7 +53,7 @@ export function affectsOverlay(delta: ViewDelta, current?: Cluster): boolean {
   if (affectsStaticAddresses(delta, current?.overlays ?? [])) return true;
   const overlayInputs = ({ fact: { body } }: NodeView) => [
     body.addresses,
-    body.speaks.overlayEpoch,
+    body.authority.overlayEpoch,
     body.encryption?.otherAddresses,
   ];
   const changed = nodes.changed.filter(
@@ -64,7 +64,7 @@ export function affectsOverlay(delta: ViewDelta, current?: Cluster): boolean {
 
 /** Returns the highest epoch that a leader has declared fully published, or 0 if there is none. */
 export function claimedEpoch({ nodes }: Snapshot): number {
-  return Math.max(0, ...listOverlayLeaders(nodes).map(({ fact }) => fact.body.speaks.overlayEpoch ?? 0));
+  return Math.max(0, ...listOverlayLeaders(nodes).map(({ fact }) => fact.body.authority.overlayEpoch ?? 0));
 }
 
 /**

@@ -11,7 +11,7 @@ export type NodeInfo = Pick<
   | "name"
   | "role"
   | "addresses"
-  | "wish"
+  | "allocationRequest"
   | "allocated"
   | "standby"
   | "versions"
@@ -44,7 +44,7 @@ export class OwnFacts {
     this.#containers = containers;
     // The previous run's assignments are still published, so the previous run's claim to the epoch remains valid.
     const previous = facts.view.snapshot().nodes.get(facts.id)?.fact.body;
-    this.#overlayEpoch = previous?.speaks.overlayEpoch;
+    this.#overlayEpoch = previous?.authority.overlayEpoch;
     this.#fields = {
       // Without these addresses, the other nodes would accept refused labels while this agent starts.
       reserved: previous?.reserved,
@@ -72,7 +72,7 @@ export class OwnFacts {
   }
 
   /** Publishes a change of the node's role or allocation request. */
-  publishRole(fields: Pick<NodeInfo, "role" | "wish" | "allocated">, isStandby = false): void {
+  publishRole(fields: Pick<NodeInfo, "role" | "allocationRequest" | "allocated">, isStandby = false): void {
     const { standby: _previous, ...rest } = this.#info;
     const info = { ...rest, ...fields, ...(isStandby && { standby: true }) };
     if (Bun.deepEquals(this.#info, info)) return;
@@ -150,7 +150,7 @@ export class OwnFacts {
     this.#facts.publisher.put({
       kind: "node",
       key: this.#facts.id,
-      body: { ...this.#info, ...fields, speaks: authority, ...problems },
+      body: { ...this.#info, ...fields, authority, ...problems },
     });
     this.#facts.publisher.flush();
   }

@@ -81,6 +81,6 @@ export class ViewReadiness {
   /** The first migrated master has all tasks long before it stops waiting for peers. */
   get #hasOwnMasterSnapshot(): boolean {
     const { view, node } = this.#options;
-    return view.snapshot().nodes.get(node)?.fact.body.speaks.masterSince !== undefined;
+    return view.snapshot().nodes.get(node)?.fact.body.authority.masterSince !== undefined;
   }
 }

@@ -77,7 +77,7 @@ export function findFreeSubnet(name: string, context: SubnetContext): Prefix {
   }
   throw new NetError("exhausted", {
     tried: `find a free subnet for network ${name}`,
-    said: `${formatPrefix(FIRST_CANDIDATE)} and the next ${MAX_CANDIDATES - 1} subnets are in use`,
+    reason: `${formatPrefix(FIRST_CANDIDATE)} and the next ${MAX_CANDIDATES - 1} subnets are in use`,
     remedy: "specify a subnet with --subnet",
   });
 }

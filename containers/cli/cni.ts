@@ -100,7 +100,7 @@ function parseNetworkName(name: string): string {
   if (/^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$/.test(name)) return name;
   throw new NetError("invalid", {
     tried: `use ${JSON.stringify(name.slice(0, 80))} as a network name`,
-    said: "a name must start with a letter or digit and contain at most 63 letters, digits, _, . and -",
+    reason: "a name must start with a letter or digit and contain at most 63 letters, digits, _, . and -",
     remedy: "use a name such as web-1",
   });
 }
@@ -112,7 +112,7 @@ function parseReferenceNames(list: string): string[] {
     const suggestion = findClosestMatch(name, REPLACEABLE_PLUGINS);
     throw new NetError("invalid", {
       tried: `install as ${JSON.stringify(name.slice(0, 60))}`,
-      said: `the supported names are ${REPLACEABLE_PLUGINS.join(", ")}`,
+      reason: `the supported names are ${REPLACEABLE_PLUGINS.join(", ")}`,
       remedy: suggestion === undefined ? "use a supported name" : `did you mean "${suggestion}"?`,
     });
   }

@@ -109,7 +109,7 @@ function selectNetworks(app: App, { dataDir, ranges }: LeaseDirectory, only: str
     all.length === 0 ? `${dataDir} contains no networks` : `no such network (known networks: ${all.join(", ")})`;
   throw new NetError("not-found", {
     tried: `find network ${JSON.stringify(only)}`,
-    said: reason,
+    reason,
     remedy: "see `dcos-net ipam show`",
   });
 }
@@ -121,7 +121,7 @@ function inspectEach<T>(app: App, names: readonly string[], inspect: (name: stri
       return [inspect(name)];
     } catch (error) {
       if (!(error instanceof NetError)) throw error;
-      app.out.note(`skipped: network ${JSON.stringify(name)}: ${error.said ?? error.message}`);
+      app.out.note(`skipped: network ${JSON.stringify(name)}: ${error.reason ?? error.message}`);
       return [];
     }
   });
@@ -232,7 +232,7 @@ function runGarbageCollection(app: App, options: GcOptions): void {
   if (survey === undefined) {
     throw new NetError("not-found", {
       tried: `find network ${options.network}`,
-      said: `${dataDir} contains no such network`,
+      reason: `${dataDir} contains no such network`,
       remedy: "see `dcos-net ipam show`",
     });
   }
@@ -269,7 +269,7 @@ function requireLeaked({ kernel }: App, store: LeaseStore, leases: readonly Held
   if (leaked !== undefined) return leaked;
   throw new NetError("invalid", {
     tried: `find the leaked addresses of network ${store.network}`,
-    said: "the network has no overlay bridge on this host, or another plugin has attached a container to the bridge",
+    reason: "the network has no overlay bridge on this host, or another plugin has attached a container to the bridge",
     remedy: "list the running containers with --valid instead",
   });
 }
@@ -308,7 +308,7 @@ function readValidAttachments(path: string): Owner[] {
   const invalidFileError = (reason: string) =>
     new NetError("invalid", {
       tried: `read valid attachments from ${path}`,
-      said: reason,
+      reason,
       remedy: "see `ipam gc --help`",
     });
   const text = readTextFile(path);

@@ -60,7 +60,7 @@ export function releaseLeaseHolders(
   else {
     for (const { containerId } of inLockedBatches(host.files, holders, LOCK_WAIT_MS, releaseBatch)) {
       const tried = `release the addresses of container ${containerId}`;
-      failures.push(new NetError("busy", { tried, said: "a CNI call for the container is in progress" }));
+      failures.push(new NetError("busy", { tried, reason: "a CNI call for the container is in progress" }));
     }
   }
   return { released, failures };

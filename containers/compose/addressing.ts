@@ -75,7 +75,7 @@ export function requireFreeSubnets(
     const replacement = own === undefined ? "" : ", add --auto-subnet if no service depends on the subnet";
     throw new NetError("conflict", {
       tried: `use subnet ${formatPrefix(taken)} for network ${key}`,
-      said: `it overlaps cluster network ${name}`,
+      reason: `it overlaps cluster network ${name}`,
       remedy: `change the file${replacement}, or free the range with \`dcos-net ${removal}\``,
     });
   }

@@ -120,7 +120,7 @@ async function showStatus(app: App, directory: string | undefined, options: Comp
   if (only !== undefined && status.projects.length === 0) {
     throw new NetError("not-found", {
       tried: `show the project ${projectName ?? `in ${files[0] ?? path}`}`,
-      said: `${projectName === undefined ? "this node has no" : "no node has a"} record of it`,
+      reason: `${projectName === undefined ? "this node has no" : "no node has a"} record of it`,
       remedy: "run `dcos-net compose prepare` for the project, or list all projects with `dcos-net compose status`",
     });
   }

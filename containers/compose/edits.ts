@@ -57,7 +57,7 @@ function setContent({ path, ownsDirectory }: FileEdit, content: string | undefin
     if (ownsDirectory && readdirSync(directory).length === 0) rmdirSync(directory);
   } catch (cause) {
     const isDenied = cause instanceof Error && "code" in cause && ["EACCES", "EPERM"].includes(String(cause.code));
-    throw new NetError(isDenied ? "permission" : "io", { tried: `change ${path}`, said: messageOf(cause), cause });
+    throw new NetError(isDenied ? "permission" : "io", { tried: `change ${path}`, reason: messageOf(cause), cause });
   }
 }
 

@@ -23,7 +23,7 @@ export async function ensureClusterNetwork(
   if (addressing !== undefined && current !== undefined && current.gateway === undefined) {
     throw new NetError("conflict", {
       tried: `use subnet ${addressing.subnet} for network ${key}`,
-      said: `cluster network ${name} already has the range ${current.subnet}, which the cluster selected`,
+      reason: `cluster network ${name} already has the range ${current.subnet}, which the cluster selected`,
       remedy: "add --auto-subnet to keep that range, or run `dcos-net compose remove` first",
     });
   }
@@ -47,7 +47,7 @@ export async function ensureClusterNetwork(
     ];
     throw new NetError(error.code, {
       tried: `use subnet ${addressing.subnet} for network ${key}`,
-      said: error.said ?? error.message,
+      reason: error.reason ?? error.message,
       remedy: remedies.join(", "),
     });
   }

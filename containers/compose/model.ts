@@ -69,7 +69,7 @@ export type ComposeNetwork = v.InferOutput<typeof network>;
 /** Parses the output of `compose config`. Errors never quote the output, because it contains secrets. */
 export function parseModel(output: string): ComposeModel {
   const toError = (problem: string): NetError =>
-    new NetError("invalid", { tried: "parse the output of `compose config`", said: problem });
+    new NetError("invalid", { tried: "parse the output of `compose config`", reason: problem });
   let value: unknown;
   try {
     // Compose 1 writes YAML 1.1, with an alias for every repeated value.

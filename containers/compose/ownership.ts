@@ -53,7 +53,7 @@ function conflictError(project: string, holders: readonly Holder[]): NetError {
   const forget = holders.some(({ isSilent }) => isSilent) ? ", or `dcos-net node forget` for a host that is gone" : "";
   return new NetError("conflict", {
     tried: `prepare project ${project}`,
-    said: `a project with other Compose files or images has this name: ${formatList(places)}`,
+    reason: `a project with other Compose files or images has this name: ${formatList(places)}`,
     remedy: [
       "give this project its own name, with `name:` in its file or with --project-name",
       `if the other project is obsolete, stop it and run \`dcos-net compose remove --project-name ${project}\` on its hosts${forget}`,

@@ -47,7 +47,7 @@ export function planPlacement(
     if (!isFilePlaced) return { here: undefined, warnings: [] };
     throw new NetError("conflict", {
       tried,
-      said: "the override file has a placement that this node did not record, so it may be a copy from another host",
+      reason: "the override file has a placement that this node did not record, so it may be a copy from another host",
       remedy: "list this host's services with --here, or pass --anywhere",
     });
   }
@@ -56,7 +56,7 @@ export function planPlacement(
   if (unknown.length > 0) {
     throw new NetError("not-found", {
       tried,
-      said: `the project has no service ${unknown.join(", ")}${request.here === undefined ? ", which was placed here" : ""}`,
+      reason: `the project has no service ${unknown.join(", ")}${request.here === undefined ? ", which was placed here" : ""}`,
       remedy: `after --here, list some of: ${names.join(", ")}`,
     });
   }
@@ -126,12 +126,12 @@ export function checkDataPlacement(
     const hosts = others.filter((other) => canRun(other) && !(isPinned(own, service) && isPinned(other, service)));
     if (hosts.length === 0) return [];
     const names = formatList(hosts.map(({ name }) => name));
-    const said = `service ${service} can start both here and on ${names}, and each host would have its own copy of its volumes`;
-    if (isPinned(own, service)) return `${said}; run prepare with --here on ${names} too`;
-    if (own.anywhere) return `${said}; start it on only one host, and use \`up --no-deps SERVICE\` on the others`;
+    const reason = `service ${service} can start both here and on ${names}, and each host would have its own copy of its volumes`;
+    if (isPinned(own, service)) return `${reason}; run prepare with --here on ${names} too`;
+    if (own.anywhere) return `${reason}; start it on only one host, and use \`up --no-deps SERVICE\` on the others`;
     throw new NetError("conflict", {
       tried: `prepare project ${project}`,
-      said,
+      reason,
       remedy: "list this host's services with --here, or pass --anywhere if you start each service yourself",
     });
   });
@@ -150,7 +150,7 @@ function requireCompanions({ services }: ComposeModel, here: readonly string[], 
     if (missing === undefined) continue;
     throw new NetError("invalid", {
       tried,
-      said: `service ${name} must run on the same host as ${missing.target}, because it uses ${missing.setting}`,
+      reason: `service ${name} must run on the same host as ${missing.target}, because it uses ${missing.setting}`,
       remedy,
     });
   }

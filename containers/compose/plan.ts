@@ -53,7 +53,7 @@ export function planNetworks(input: PlanInput): Plan {
   if (unknown !== undefined) {
     throw new NetError("not-found", {
       tried: `keep network ${unknown} local`,
-      said: "no service uses a network with that key",
+      reason: "no service uses a network with that key",
       remedy: `specify one of: ${keys.join(", ")}`,
     });
   }
@@ -165,7 +165,7 @@ function rejectionError(project: string, rejected: ReadonlyMap<string, readonly 
   const flags = [...rejected.keys()].map((key) => `--local ${key}`).join(" ");
   return new NetError("unsupported", {
     tried: `prepare project ${project}`,
-    said: [...rejected]
+    reason: [...rejected]
       .flatMap(([key, problems]) => problems.map((problem) => `network ${key}: ${problem}`))
       .join("; "),
     remedy: `change the file, or add ${flags} and run the services that share such a network on one host`,

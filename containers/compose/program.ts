@@ -45,7 +45,7 @@ export async function findCompose(explicit: string | undefined, env: Environment
         if (result.status === 0) return result.stdout;
         throw new NetError("invalid", {
           tried: `read the project with \`${command.join(" ")} config\``,
-          said: summarizeErrors(result.stderr) || `exit status ${result.status}`,
+          reason: summarizeErrors(result.stderr) || `exit status ${result.status}`,
         });
       },
       async build(directory, args, services) {
@@ -59,7 +59,7 @@ export async function findCompose(explicit: string | undefined, env: Environment
   }
   throw new NetError("not-found", {
     tried: "run Docker Compose",
-    said: `${candidates.map((command) => `\`${command.join(" ")} version\``).join(" and ")} failed`,
+    reason: `${candidates.map((command) => `\`${command.join(" ")} version\``).join(" and ")} failed`,
     remedy: "install Docker Compose, or specify its executable with --compose",
   });
 }
@@ -79,7 +79,7 @@ async function run(
   const abort = (code: "timeout" | "invalid", reason: string): never => {
     child.kill("SIGKILL");
     child.unref();
-    throw new NetError(code, { tried: `run ${command[0]}`, said: reason });
+    throw new NetError(code, { tried: `run ${command[0]}`, reason });
   };
   const output = readWhole(child.stdout, MAX_OUTPUT_BYTES).then(
     (bytes) => bytes ?? abort("invalid", `the output is larger than ${MAX_OUTPUT_BYTES} bytes`),

@@ -200,8 +200,8 @@ export async function removeProject(
       cause.remedy ?? [],
       "if other hosts still run the project, add --keep-networks to remove it only here",
     ];
-    const { tried, said = "" } = cause;
-    throw new NetError("busy", { tried, said, remedy: remedy.flat().join("; "), cause });
+    const { tried, reason = "" } = cause;
+    throw new NetError("busy", { tried, reason, remedy: remedy.flat().join("; "), cause });
   });
   if (!dryRun) {
     await applyEdits(edits, async () => {
@@ -245,7 +245,7 @@ async function selectRemoval(
     if (!(cause instanceof NetError) || cause.code !== "conflict") ignoreCodes("unavailable")(cause);
     else {
       const remedy = `to remove that project, add --project-name ${project}`;
-      throw new NetError("conflict", { tried: `remove project ${project}`, said: cause.said ?? "", remedy, cause });
+      throw new NetError("conflict", { tried: `remove project ${project}`, reason: cause.reason ?? "", remedy, cause });
     }
   }
   return { project, edits };
@@ -281,7 +281,7 @@ async function listOwnedNetworks(cluster: ClusterNetworks, project: string): Pro
     ];
     throw new NetError(cause.code, {
       tried: cause.tried,
-      ...(cause.said && { said: cause.said }),
+      ...(cause.reason && { reason: cause.reason }),
       remedy: remedy.flat().join("; "),
       cause,
     });
@@ -315,7 +315,7 @@ async function loadProject(
 function normalizeName(name: string): string {
   const project = name.toLowerCase().replace(/[^a-z0-9_-]/g, "");
   if (project !== "") return project;
-  const details = { said: "the name has no ASCII letters or digits", remedy: "set COMPOSE_PROJECT_NAME in .env" };
+  const details = { reason: "the name has no ASCII letters or digits", remedy: "set COMPOSE_PROJECT_NAME in .env" };
   throw new NetError("invalid", { tried: `use project name ${JSON.stringify(name)}`, ...details });
 }
 
@@ -339,7 +339,7 @@ function checkOverride(model: ComposeModel, networks: readonly PlannedNetwork[])
   if (missed === undefined) return;
   throw new NetError("unsupported", {
     tried: `override network ${missed.key}`,
-    said: "Compose did not apply the override file",
+    reason: "Compose did not apply the override file",
     remedy: "list the project's files with --file, or upgrade Compose",
   });
 }

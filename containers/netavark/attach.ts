@@ -110,7 +110,7 @@ function callPlugin(
   if (status === 0) return output;
   const { msg, details } = JSON.parse(output) as { readonly msg: string; readonly details?: string };
   const tried = verb === "ADD" ? "connect the container to" : "disconnect the container from";
-  throw new NetError("kernel", { tried: `${tried} ${network.name}`, said: details ? `${msg} (${details})` : msg });
+  throw new NetError("kernel", { tried: `${tried} ${network.name}`, reason: details ? `${msg} (${details})` : msg });
 }
 
 /** In Podman, `--ip-range` limits only dynamic addresses. The CNI plugin would also apply it to `--ip`. */

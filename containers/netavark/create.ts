@@ -64,7 +64,7 @@ function reject({ name }: PodmanNetwork, fields: readonly Unsupported[]): void {
   if (fields.length === 0) return;
   throw new NetError("unsupported", {
     tried: `create network ${name}`,
-    said: `the dcos driver does not support ${formatUnsupported(fields)}`,
+    reason: `the dcos driver does not support ${formatUnsupported(fields)}`,
     remedy: "change or omit these settings",
   });
 }
@@ -90,7 +90,7 @@ function buildOverlayNetwork(
       "this host has no such overlay, or only Docker can use it because it is flat or belongs to a project";
     throw new NetError("not-found", {
       tried,
-      said: reason,
+      reason,
       remedy: "run `dcos-net overlay show` to list the overlays",
     });
   }
@@ -109,7 +109,7 @@ function buildOverlayNetwork(
   const flags = Object.entries(conflicts).flatMap(([flag, isConflict]) => (isConflict ? flag : []));
   if (flags.length > 0) {
     const reason = "the overlay determines the network's addresses, bridge and external access";
-    throw new NetError("invalid", { tried, said: reason, remedy: `omit ${flags.join(" and ")}` });
+    throw new NetError("invalid", { tried, reason, remedy: `omit ${flags.join(" and ")}` });
   }
   return {
     ...request,
@@ -132,7 +132,7 @@ function buildLocalNetwork({ files, kernel }: PluginHost, config: PluginConfig, 
   if (owner !== undefined) {
     throw new NetError("conflict", {
       tried: `create network ${name}`,
-      said: `network ${owner.name} already uses the interface ${bridge}`,
+      reason: `network ${owner.name} already uses the interface ${bridge}`,
       remedy: "choose another --interface-name",
     });
   }
@@ -141,7 +141,7 @@ function buildLocalNetwork({ files, kernel }: PluginHost, config: PluginConfig, 
   if (problem !== undefined) {
     throw new NetError("conflict", {
       tried: `create network ${name}`,
-      said: problem,
+      reason: problem,
       remedy: "choose another --subnet",
     });
   }

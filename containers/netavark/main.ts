@@ -98,7 +98,7 @@ function checkFields({ out }: PluginHost, { network, network_options: { options 
   if (own.length > 0 && !hasUncheckedFields(network)) {
     throw new NetError("unsupported", {
       tried: `connect the container to ${network.name}`,
-      said: `the dcos driver does not support ${formatUnsupported(own)}`,
+      reason: `the dcos driver does not support ${formatUnsupported(own)}`,
       remedy: "remove these options from --network",
     });
   }
@@ -110,5 +110,5 @@ function readInput<T extends object>(what: string): T {
   const value = parseObject(new TextDecoder().decode(readAll(0, "standard input", STDIN_LIMIT)), what);
   const network = "network" in value ? value["network"] : value;
   if (typeof network === "object" && network !== null && "name" in network) return value as T;
-  throw new NetError("invalid", { tried: `read ${what}`, said: "the input has no network name" });
+  throw new NetError("invalid", { tried: `read ${what}`, reason: "the input has no network name" });
 }

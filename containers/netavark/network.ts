@@ -76,7 +76,7 @@ export function buildCniConfig(
     if (found !== undefined) return found;
     throw new NetError("not-found", {
       tried: `attach a container to overlay ${overlay}`,
-      said: `${cniDir}/${conflistFileName(overlay)} does not exist`,
+      reason: `${cniDir}/${conflistFileName(overlay)} does not exist`,
       remedy: "run `dcos-net status` to check that the agent is running and has this overlay",
     });
   }

@@ -33,7 +33,7 @@ const DERIVED_METRICS: Readonly<Partial<Record<Registry, readonly Metric[]>>> = 
   mesos_listener: [
     gauge("is_leader", "1 if this node follows the leading Mesos master on its own host, otherwise 0.", ({ state }) => {
       const body = state.facts().nodes.get(state.self.id)?.fact.body;
-      const { leading, masterSince } = body?.speaks ?? {};
+      const { leading, masterSince } = body?.authority ?? {};
       return masterSince !== undefined && leading !== undefined && body?.addresses.includes(leading.address) ? 1 : 0;
     }),
     gauge("tasks_total", "Number of tasks that this node reads from the leading Mesos master.", (sources) =>

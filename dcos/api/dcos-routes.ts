@@ -22,7 +22,7 @@ export function dcosRoutes(state: ApiState, metrics: MetricsPage): Route[] {
         contentType: METRICS_TYPE,
       };
     const remedy = `use one of ${REGISTRIES.join(", ")}`;
-    throw new NetError("not-found", { tried: "read metrics", said: "the registry does not exist", remedy });
+    throw new NetError("not-found", { tried: "read metrics", reason: "the registry does not exist", remedy });
   };
   return [
     get("/v1/metrics", ({ query }) => renderRegistry("default", query)),
@@ -39,7 +39,7 @@ function buildKeyBody(state: ApiState): object {
   if (clusterId !== undefined) return { zbase32_public_key: clusterId };
   throw new NetError("not-found", {
     tried: "read the DC/OS cluster ID",
-    said: "this node does not know the ID",
+    reason: "this node does not know the ID",
     remedy: "set dns_cluster_id on one node and restart its agent",
   });
 }
@@ -58,7 +58,7 @@ function reportApplication(state: ApiState, query: URLSearchParams): RouteRespon
   const name = readChoice("application", readQuery(query, ["application"]).application, names);
   if (name !== undefined && isRunning[name] === true) return { status: 200, body: "" };
   const reason = name === undefined ? "the application parameter is missing" : `${name} is disabled`;
-  throw new NetError("not-found", { tried: "check an application", said: reason });
+  throw new NetError("not-found", { tried: "check an application", reason });
 }
 
 /** The daemon returned status 501 for these Mesos-DNS routes. */
@@ -66,7 +66,7 @@ function unimplemented(path: string): Route {
   const reject: Route["answer"] = ({ query }) => {
     readQuery(query, []);
     const remedy = "send the request to Mesos-DNS on port 8123 of a master";
-    throw new HttpError(501, "unsupported", { tried: `GET ${path}`, said: "the route is not implemented", remedy });
+    throw new HttpError(501, "unsupported", { tried: `GET ${path}`, reason: "the route is not implemented", remedy });
   };
   return { ...get(path, reject), isPlaceholder: true };
 }

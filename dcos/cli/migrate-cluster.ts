@@ -69,7 +69,7 @@ async function request(app: App, options: ApiOptions, body?: object): Promise<Mi
   if (options.api === undefined && isUnmigrated(app)) {
     throw new NetError("unavailable", {
       tried: "query the state of the migration",
-      said: "this DC/OS host is not migrated",
+      reason: "this DC/OS host is not migrated",
       remedy:
         "run this command on a migrated host, or run `dcos-net migrate plan` to start or resume this host's migration",
     });

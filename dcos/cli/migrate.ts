@@ -84,7 +84,7 @@ async function apply(app: App, options: Options): Promise<void> {
   if (first !== undefined) {
     throw new NetError("conflict", {
       tried,
-      said: first.what,
+      reason: first.what,
       remedy: `${first.remedy}; nothing was changed, and \`dcos-net migrate plan\` lists all obstacles`,
     });
   }
@@ -140,8 +140,8 @@ async function refresh(app: App, print: (text: string) => void): Promise<void> {
   const { refreshPublisher, refreshSettings } = await import("../migrate/refresh.ts");
   await recordRefresh(app.files, async () => {
     if ((await open()).journal.isOutdated) {
-      const said = "the migration journal has an outdated format";
-      throw new NetError("conflict", { tried, said, remedy: "run `dcos-net migrate apply` first" });
+      const reason = "the migration journal has an outdated format";
+      throw new NetError("conflict", { tried, reason, remedy: "run `dcos-net migrate apply` first" });
     }
     try {
       const { host, found } = await surveyHost(app, options, false);
@@ -157,15 +157,15 @@ async function requireMigration(app: App, host: MigrationHost, tried: string): P
   const { openMigration } = await import("../migrate/open.ts");
   const context = openMigration(host, app.env);
   if (context !== undefined) return context;
-  throw new NetError("not-found", { tried, said: "this host has not been migrated", remedy: "no action is needed" });
+  throw new NetError("not-found", { tried, reason: "this host has not been migrated", remedy: "no action is needed" });
 }
 
 /** Keeps other `migrate` commands from changing the host. */
 function lockHost(app: App, tried: string): Disposable {
   const lock = tryLockHost(app, LOCK_WAIT_MS.command);
   if (lock !== undefined) return lock;
-  const said = "another `dcos-net migrate` command is running";
-  throw new NetError("busy", { tried, said, remedy: "wait until it has finished, then rerun this command" });
+  const reason = "another `dcos-net migrate` command is running";
+  throw new NetError("busy", { tried, reason, remedy: "wait until it has finished, then rerun this command" });
 }
 
 function tryLockHost({ files }: App, waitMs: number): Disposable | undefined {

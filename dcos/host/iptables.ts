@@ -40,7 +40,7 @@ export class Iptables {
   async backend(): Promise<"legacy" | "nftables" | undefined> {
     try {
       const result = await this.#run(PROGRAM[4], ["--version"]);
-      if (result.status !== 0) throw new NetError("io", { tried: "run iptables", said: describeFailure(result) });
+      if (result.status !== 0) throw new NetError("io", { tried: "run iptables", reason: describeFailure(result) });
       return result.stdout.includes("nf_tables") ? "nftables" : "legacy";
     } catch (error) {
       if (error instanceof NetError && error.code === "not-found") return undefined;
@@ -76,7 +76,7 @@ export class Iptables {
       else if (result.status === BUSY_STATUS && attempt < MAX_ATTEMPTS) await Bun.sleep(RETRY_DELAY_MS);
       else {
         const tried = `run \`${PROGRAM[family]} ${args.join(" ")}\``;
-        throw new NetError("kernel", { tried, said: describeFailure(result) });
+        throw new NetError("kernel", { tried, reason: describeFailure(result) });
       }
     }
   }

@@ -20,7 +20,7 @@ export async function loadModules(
     if (result.status === 0) continue;
     throw new NetError("unsupported", {
       tried: `load kernel module ${name}`,
-      said: describeFailure(result),
+      reason: describeFailure(result),
       remedy: `install the modules of the running kernel, then run \`modprobe ${name}\``,
     });
   }

@@ -38,7 +38,7 @@ export async function recordRefresh(
   } catch (error) {
     const known = error instanceof NetError ? error : undefined;
     const failure: RefreshFailure = {
-      cause: clean(known?.said === undefined ? messageOf(error) : `cannot ${known.tried}: ${known.said}`),
+      cause: clean(known?.reason === undefined ? messageOf(error) : `cannot ${known.tried}: ${known.reason}`),
       remedy: clean(known?.remedy?.replace(RERUN_ADVICE, "") ?? DEFAULT_REMEDY),
       since: readRefreshFailure(files, path)?.since ?? Date.now(),
     };

@@ -142,7 +142,7 @@ async function acquireLeadership(store: LeaderStore): Promise<Term | undefined> 
     if (!limit.aborted) throw error;
     throw new NetError("timeout", {
       tried: "open the allocation store",
-      said: `no response within ${LIMIT_MS / 1000} s`,
+      reason: `no response within ${LIMIT_MS / 1000} s`,
       remedy: "check that ZooKeeper is running and that overlay_store points to it",
       cause: error,
     });

@@ -102,6 +102,6 @@ function toJson(term: Term): unknown {
   return Object.fromEntries([...term].map(([key, value]) => [name(key), toJson(value)]));
 }
 
-function malformedError(path: string, said: string): NetError {
-  return new NetError("invalid", { tried: `read ${path}`, said, remedy: "repair or restore the file" });
+function malformedError(path: string, reason: string): NetError {
+  return new NetError("invalid", { tried: `read ${path}`, reason, remedy: "repair or restore the file" });
 }

@@ -32,7 +32,8 @@ export class DcosKeys {
     const entry = this.config.get(key);
     if (entry === undefined) return undefined;
     const remedy = "correct the value in the DC/OS configuration";
-    const toError = (said: string) => new NetError("invalid", { tried: `read ${key} in ${entry.file}`, said, remedy });
+    const toError = (reason: string) =>
+      new NetError("invalid", { tried: `read ${key} in ${entry.file}`, reason, remedy });
     return validate(schema, entry.value, toError);
   }
 

@@ -47,7 +47,7 @@ export function readDcosNode(files: Files): DcosNode {
   if (tryParseIp(address)?.family !== 4) {
     throw new NetError("not-found", {
       tried: `read ${OWN_ADDRESS}`,
-      said: "the file does not contain this host's address",
+      reason: "the file does not contain this host's address",
       remedy: "the DC/OS daemon writes the file at its first start; run `systemctl start dcos-net`, then try again",
     });
   }
@@ -69,7 +69,7 @@ function readRole(files: Files): Role {
   if (roles.some((role) => role.startsWith("slave"))) return "agent";
   throw new NetError("not-found", {
     tried: "find DC/OS on this host",
-    said: `${DCOS_ROLES} contains no role`,
+    reason: `${DCOS_ROLES} contains no role`,
     remedy: "run this command on a DC/OS 1.11 to 2.2 master or agent; on other hosts, use `dcos-net join`",
   });
 }
@@ -95,7 +95,7 @@ function readMasterSource(files: Files, config: DcosConfig): MasterSource {
 function missingValueError(path: string, what: string): NetError {
   return new NetError("not-found", {
     tried: `read ${path}`,
-    said: `the file does not contain ${what}`,
+    reason: `the file does not contain ${what}`,
     remedy: "add the value in the format that DC/OS uses, then rerun this command",
   });
 }

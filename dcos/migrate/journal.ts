@@ -130,14 +130,13 @@ export class Journal {
     const bytes = files.read(path);
     if (bytes === undefined) return undefined;
     const remedy = "repair the file or restore it from a backup; it is needed to undo the migration";
-    const damaged = (reason: string): NetError =>
-      new NetError("invalid", { tried: `read ${path}`, said: reason, remedy });
+    const damaged = (reason: string): NetError => new NetError("invalid", { tried: `read ${path}`, reason, remedy });
     const content = validateJson(versioned, bytes, damaged);
     if (content.version === VERSION || content.version === FIRST_JOURNAL_VERSION)
       return new Journal(files, path, validate(journalFile, content, damaged));
     throw new NetError("unsupported", {
       tried: `read ${path}`,
-      said: "another release wrote the migration journal",
+      reason: "another release wrote the migration journal",
       remedy: "continue with the release that started the migration",
     });
   }

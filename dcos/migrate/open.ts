@@ -31,7 +31,7 @@ export function rejectChangedChoices(host: MigrationHost): void {
   if (host.mode !== "auto" && host.mode !== mode) {
     throw new NetError("conflict", {
       tried: `migrate this host in the ${host.mode} mode`,
-      said: `the host was migrated in the ${mode} mode`,
+      reason: `the host was migrated in the ${mode} mode`,
       remedy: "to change the mode, run `dcos-net migrate undo` first",
     });
   }
@@ -39,7 +39,7 @@ export function rejectChangedChoices(host: MigrationHost): void {
   if (configFile === host.configFile) return;
   throw new NetError("conflict", {
     tried: `migrate this host with the settings in ${host.configFile}`,
-    said: `the host was migrated with the settings in ${configFile}`,
+    reason: `the host was migrated with the settings in ${configFile}`,
     remedy: `add --config ${configFile}`,
   });
 }

@@ -18,7 +18,7 @@ export async function readOverlayState(files: Files, config: Config, masters: re
   } catch (cause) {
     throw new NetError("unavailable", {
       tried: "read the DC/OS overlay allocations",
-      said: cause instanceof NetError && cause.said ? `cannot ${cause.tried}: ${cause.said}` : messageOf(cause),
+      reason: cause instanceof NetError && cause.reason ? `cannot ${cause.tried}: ${cause.reason}` : messageOf(cause),
       remedy:
         (cause instanceof NetError && cause.code !== "unavailable" && cause.remedy) ||
         "check that Mesos has a leader and its overlay module is running; a new leader lists nodes " +

@@ -15,8 +15,8 @@ export async function refreshSettings({ host, found, journal }: StepContext, rep
   const hasChanged = differsFromFile(host.files, host.configFile, found.settings);
   const [obstacle] = found.obstacles;
   if (hasChanged && obstacle !== undefined) {
-    const said = `${obstacle.what}; the agent keeps its previous settings`;
-    throw new NetError("invalid", { tried: "apply the DC/OS configuration", said, remedy: obstacle.remedy });
+    const reason = `${obstacle.what}; the agent keeps its previous settings`;
+    throw new NetError("invalid", { tried: "apply the DC/OS configuration", reason, remedy: obstacle.remedy });
   }
   await writeSettings(host.files, journal, host.configFile, found);
   if (!hasChanged) return;

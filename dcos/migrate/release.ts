@@ -120,8 +120,8 @@ export async function removeAgentResources({ host, config, journal }: UndoContex
   for (const step of steps) if (step.did === "left") report(formatCleanupSteps([step]).join(""));
   const failed = steps.filter(({ did }) => did === "failed");
   if (failed.length === 0) return;
-  const said = formatCleanupSteps(failed).join("; ");
-  throw new NetError("unavailable", { tried: "remove the agent's resources", said, remedy: "fix the cause" });
+  const reason = formatCleanupSteps(failed).join("; ");
+  throw new NetError("unavailable", { tried: "remove the agent's resources", reason, remedy: "fix the cause" });
 }
 
 /** Makes the next agent start without the tasks and nodes that the stopped agent knew. */

@@ -178,7 +178,7 @@ async function checkHost({ host, found, journal }: StepContext): Promise<void> {
   if (lost.length === 0) return;
   throw new NetError("conflict", {
     tried: "migrate this host",
-    said: lost.join("; "),
+    reason: lost.join("; "),
     remedy: "run `dcos-net migrate undo` to roll back",
   });
 }
@@ -191,13 +191,17 @@ function findRejection({ findings }: Pick<AgentHealth, "findings">): AgentHealth
 export function notReadyError({ news, findings }: Pick<AgentHealth, "news" | "findings">, role: Role): NetError {
   const rejection = findRejection({ findings });
   if (rejection !== undefined)
-    return new NetError("permission", { tried: "migrate this host", said: rejection.cause, remedy: rejection.remedy });
+    return new NetError("permission", {
+      tried: "migrate this host",
+      reason: rejection.cause,
+      remedy: rejection.remedy,
+    });
   const needsMaster = role === "agent" && findings.some(({ kind }) => kind === "unassigned" || kind === "no-master");
   const masterFix = "make sure that a migrated master with the same secret is running and reachable";
   const fix = needsMaster ? masterFix : "fix the reported problem";
   return new NetError("timeout", {
     tried: "wait for the dcos-net agent to become ready",
-    said: news.join("; ").slice(0, 1000),
+    reason: news.join("; ").slice(0, 1000),
     remedy: `${fix} and then rerun this command, or roll back with \`dcos-net migrate undo\``,
   });
 }
@@ -239,7 +243,7 @@ export async function undoSteps(context: UndoContext, report: Report, steps = ST
     } catch (error) {
       throw new NetError("unavailable", {
         tried: `undo step ${name}`,
-        said: messageOf(error),
+        reason: messageOf(error),
         remedy: "run `dcos-net migrate undo` again to resume",
         cause: error,
       });

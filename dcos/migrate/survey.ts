@@ -239,11 +239,15 @@ function readSavedState(files: Files, path: string): unknown {
   } catch (error) {
     throw new NetError("invalid", {
       tried: `read ${path}`,
-      said: messageOf(error),
+      reason: messageOf(error),
       remedy: "save the unmodified /overlay-master/state response",
     });
   }
-  throw new NetError("not-found", { tried: `read ${path}`, said: "the file does not exist", remedy: "check the path" });
+  throw new NetError("not-found", {
+    tried: `read ${path}`,
+    reason: "the file does not exist",
+    remedy: "check the path",
+  });
 }
 
 /** Returns this host's DC/OS allocation record, if any. */

@@ -53,7 +53,7 @@ async function runChecked(...words: readonly string[]): Promise<void> {
   if (status === 0) return;
   throw new NetError("unavailable", {
     tried: `run systemctl ${words.join(" ")}`,
-    said: stderr.trim().slice(0, 500) || `exit status ${status}`,
+    reason: stderr.trim().slice(0, 500) || `exit status ${status}`,
     remedy: `see journalctl -u ${words[1] ?? "systemd"} and systemctl list-jobs, then rerun this command to resume`,
   });
 }
@@ -76,7 +76,7 @@ function query(verb: string, unit: string, ...options: readonly string[]) {
   if (!result.exitedDueToTimeout) return result;
   throw new NetError("timeout", {
     tried: `run systemctl ${verb} ${unit}`,
-    said: `the command did not finish within ${PROGRAM_TIMEOUT_MS / 1000} s`,
+    reason: `the command did not finish within ${PROGRAM_TIMEOUT_MS / 1000} s`,
     remedy: "check `systemctl list-jobs`, then rerun this command to resume",
   });
 }
@@ -86,6 +86,6 @@ function withSystemctl<T>(spawn: () => T): T {
     return spawn();
   } catch (cause) {
     const remedy = "run this command directly on a DC/OS host with systemd, not in a container";
-    throw new NetError("unsupported", { tried: "run systemctl", said: "the command is unavailable", remedy, cause });
+    throw new NetError("unsupported", { tried: "run systemctl", reason: "the command is unavailable", remedy, cause });
   }
 }

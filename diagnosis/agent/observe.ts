@@ -65,8 +65,8 @@ function observeOverlay(state: ApiState): OverlayObservation {
     hasSucceeded: loop.lastSuccess !== undefined,
     warnings,
     refusals: [
-      ...(refusal === undefined ? [] : [{ said: refusal }]),
-      ...overlays.flatMap(({ name, refusal: reason }) => (reason === undefined ? [] : { overlay: name, said: reason })),
+      ...(refusal === undefined ? [] : [{ reason: refusal }]),
+      ...overlays.flatMap(({ name, refusal: reason }) => (reason === undefined ? [] : { overlay: name, reason })),
     ],
     repairs: Array.from(repairCounts, ([object, count]) => ({
       object,

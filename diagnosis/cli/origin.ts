@@ -72,7 +72,7 @@ async function findContainer(app: App, options: ApiOptions, from: string): Promi
   if (replicas.code === "invalid" || replicas.code === "not-found") throw replicas;
   throw notFoundError(
     from,
-    `nothing on this host matches, and the query to the agent failed: ${replicas.said ?? replicas.code}`,
+    `nothing on this host matches, and the query to the agent failed: ${replicas.reason ?? replicas.code}`,
     "specify the container's Docker name, address, process ID, network namespace path or full CNI container ID",
   );
 }
@@ -135,6 +135,6 @@ async function findInDocker(app: App, word: string): Promise<(Container & { read
   }
 }
 
-function notFoundError(from: string, said: string, remedy: string): NetError {
-  return new NetError("not-found", { tried: `find container ${JSON.stringify(from.slice(0, 100))}`, said, remedy });
+function notFoundError(from: string, reason: string, remedy: string): NetError {
+  return new NetError("not-found", { tried: `find container ${JSON.stringify(from.slice(0, 100))}`, reason, remedy });
 }

@@ -80,7 +80,7 @@ async function findDestination(app: App, destination: string, options: Options):
   const { name, port } = splitPort(destination);
   const tried = describePing(destination);
   if (port !== undefined && (Number(port) < 1 || Number(port) > 65_535))
-    throw new UsageError("invalid", { tried, said: "expected a port from 1 to 65535" });
+    throw new UsageError("invalid", { tried, reason: "expected a port from 1 to 65535" });
   const query = (path: string) => queryAgent(app, options, path);
   const vip = await fetchVipTrace(query, { name, port, protocol: "tcp" }).catch(asNetError);
   if (vip instanceof NetError && !isL4lbUnavailable(vip)) throw vip;
@@ -92,9 +92,9 @@ async function findDestination(app: App, destination: string, options: Options):
   if (replicas.length > 0 && !replicas.some((replica) => expectsVip(replica, name, port)))
     return { replicas: preferServers(replicas) };
   if (vip instanceof NetError) throw vip;
-  const said = vip.hops.find(({ ok }) => !ok)?.text ?? "no such TCP virtual IP";
+  const reason = vip.hops.find(({ ok }) => !ok)?.text ?? "no such TCP virtual IP";
   const remedy = (found instanceof NetError && found.remedy) || "see `dcos-net vip ls` and `dcos-net ps`";
-  throw new NetError("not-found", { tried, said, remedy });
+  throw new NetError("not-found", { tried, reason, remedy });
 }
 
 /** A port that neither the virtual IP nor the workload has is probably a mistyped port of the virtual IP. */
@@ -130,15 +130,19 @@ export function listEndpoints(
     return preferOpenAddresses(context, origin, addresses).map((ip) => ({ ip, ports: replica.ports }));
   });
   if (usable.length === 0) {
-    const said = "the workload has no address of its own that this node can use";
-    throw new NetError("not-found", { tried, said, remedy: "specify the node's address and port to `dcos-net trace`" });
+    const reason = "the workload has no address of its own that this node can use";
+    throw new NetError("not-found", {
+      tried,
+      reason,
+      remedy: "specify the node's address and port to `dcos-net trace`",
+    });
   }
   if (port !== undefined) return usable.map(({ ip }) => ({ ip, port: Number(port) }));
   const declared = usable.flatMap(({ ip, ports }) =>
     ports.flatMap(({ protocol, container }) => (protocol === "tcp" && container ? { ip, port: container } : [])),
   );
   if (declared.length > 0) return declared;
-  throw new UsageError("invalid", { tried, said: "the workload declares no TCP port", remedy: "use NAME:PORT" });
+  throw new UsageError("invalid", { tried, reason: "the workload declares no TCP port", remedy: "use NAME:PORT" });
 }
 
 function formatPing({ ip, port, result, milliseconds }: Ping): string {

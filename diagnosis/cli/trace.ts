@@ -150,7 +150,8 @@ function parseDestination(text: string): Destination {
   if (name === "" || /:\/\/|:\d+\//.test(name) || Number(port ?? 1) < 1 || Number(port ?? 1) > 65_535) {
     throw new UsageError("invalid", {
       tried: `trace ${JSON.stringify(text.slice(0, 100))}`,
-      said: "expected a name or an address with an optional port from 1 to 65535 and an optional /tcp or /udp, or an HTTP or HTTPS URL",
+      reason:
+        "expected a name or an address with an optional port from 1 to 65535 and an optional /tcp or /udp, or an HTTP or HTTPS URL",
     });
   }
   return { host: name, port: port === undefined ? undefined : Number(port), protocol, url: undefined };

@@ -15,7 +15,7 @@ export const NODE_RULES: readonly DiagnosisRule<Observations>[] = [
     suppresses: ["starting", "cluster-problem", "cut-off", "node-missing", "no-master", "definition-not-replicated"],
     *find({ cluster }) {
       if (cluster?.rejection === undefined) return;
-      const { said: cause, remedy } = cluster.rejection;
+      const { reason: cause, remedy } = cluster.rejection;
       yield { object: "node identity", cause, remedy, impact: "the cluster does not accept this node" };
     },
   },
@@ -66,7 +66,7 @@ export const NODE_RULES: readonly DiagnosisRule<Observations>[] = [
     *find({ overlay }) {
       if (overlay === undefined || overlay.failuresInARow === 0) return;
       const { failuresInARow: times, failure } = overlay;
-      const detail = failure === undefined ? "" : `: ${failure.said}`;
+      const detail = failure === undefined ? "" : `: ${failure.reason}`;
       yield {
         object: "overlay",
         cause: `reconciliation failed ${times === 1 ? "on the last attempt" : `${times} times in a row`}${detail}`,
@@ -106,7 +106,7 @@ export const NODE_RULES: readonly DiagnosisRule<Observations>[] = [
     kind: "overlay-refused",
     severity: "degraded",
     *find({ overlay }) {
-      for (const { overlay: name, said: detail } of overlay?.refusals ?? []) {
+      for (const { overlay: name, reason: detail } of overlay?.refusals ?? []) {
         yield {
           object: name === undefined ? "overlay" : `overlay ${name}`,
           ...(name !== undefined && { subjects: subjectsOf("network", name) }),

@@ -64,7 +64,7 @@ export async function measureRequest(url: URL, address: string): Promise<FetchOu
     for await (const chunk of response.body ?? []) bytes += chunk.length;
     return { status: response.status, bytes, milliseconds: performance.now() - start };
   } catch (error) {
-    throw new NetError("unavailable", { tried: `fetch ${target.href}`, said: messageOf(error), cause: error });
+    throw new NetError("unavailable", { tried: `fetch ${target.href}`, reason: messageOf(error), cause: error });
   }
 }
 

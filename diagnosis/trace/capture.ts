@@ -103,6 +103,6 @@ async function captureWhile<T>(
 }
 
 /** Describes why an agent did not perform a request that changes nothing but needs write access. */
-export function describeAgentError({ code, said, message }: NetError): string {
-  return code === "permission" ? `${said ?? message}; run the trace as root` : (said ?? message);
+export function describeAgentError({ code, reason, message }: NetError): string {
+  return code === "permission" ? `${reason ?? message}; run the trace as root` : (reason ?? message);
 }

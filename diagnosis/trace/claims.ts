@@ -36,7 +36,7 @@ export async function addClaimHops(
     | RefusedClaim[]
     | NetError;
   if (claims instanceof NetError) {
-    if (claims.code !== "unsupported") missing.add(`the owners of names are unknown: ${claims.said ?? claims.code}`);
+    if (claims.code !== "unsupported") missing.add(`the owners of names are unknown: ${claims.reason ?? claims.code}`);
     return [...hops];
   }
   const services = claims.length === 0 ? [] : (await fetchMatches(app, options, query.host)).map(formatService);

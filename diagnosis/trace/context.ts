@@ -39,7 +39,7 @@ export async function fetchTraceContext(app: App, options: ApiOptions): Promise<
   const nodes = (await queryAgent(app, options, "/v1/nodes", undefined, FIRST_RESPONSE_MS).catch((error: unknown) => {
     if (!(error instanceof NetError) || options.api !== undefined) throw error;
     failure = error;
-    missing.add(`no cluster state, findings or kernel evidence: cannot ${error.tried}: ${error.said ?? error.code}`);
+    missing.add(`no cluster state, findings or kernel evidence: cannot ${error.tried}: ${error.reason ?? error.code}`);
     return undefined;
   })) as readonly NodeEntry[] | undefined;
   const hasAgent = nodes !== undefined;

@@ -122,7 +122,7 @@ async function traceUnresolved(search: Search, lookup: Resolution, found: Replic
   if (found instanceof NetError && found.code === "not-found")
     return [{ ...hop, remedy: [found.remedy, hop.remedy].filter(Boolean).join(" If not, ") }];
   if (found instanceof NetError)
-    return [found.code === "invalid" && found.remedy ? { ...hop, remedy: `${found.said}; ${found.remedy}` } : hop];
+    return [found.code === "invalid" && found.remedy ? { ...hop, remedy: `${found.reason}; ${found.remedy}` } : hop];
   // The container's own programs would use such a name, so its failed lookup is part of the result.
   const isShortName = origin.isContainer && found.some(({ service, instance }) => [service, instance].includes(host));
   if (found.length === 0 || (isShortName && !isAnswered)) return [hop];

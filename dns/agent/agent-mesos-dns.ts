@@ -30,13 +30,13 @@ export function loadEmbeddedMesosDnsConfig(config: Config, nowSeconds: number): 
     const content = readTextFile(path);
     if (content === undefined) {
       const remedy = "create the file, or leave the setting mesos_dns_file empty";
-      throw new NetError("not-found", { tried: `read ${path}`, said: "the file does not exist", remedy });
+      throw new NetError("not-found", { tried: `read ${path}`, reason: "the file does not exist", remedy });
     }
     return readMesosDnsConfig(content, path, nowSeconds);
   }
   if (masters === "") {
     const reason = "no Mesos masters are configured";
-    throw new NetError("invalid", { tried: "start Mesos-DNS", said: reason, remedy: "set mesos_master" });
+    throw new NetError("invalid", { tried: "start Mesos-DNS", reason, remedy: "set mesos_master" });
   }
   const discovery = masters.startsWith("zk://") ? { zk: masters } : { masters: toHostPorts(masters) };
   const https = masters.startsWith("https:") || (masters.startsWith("zk://") && config.mesos_scheme === "https");

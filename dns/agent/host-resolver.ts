@@ -116,7 +116,7 @@ export class HostResolver {
     } catch (cause) {
       const tried = `configure ${link.name} in systemd-resolved`;
       const remedy = `check \`resolvectl status ${link.name}\`, or set dns_resolved to off`;
-      throw new NetError("unavailable", { tried, said: messageOf(cause), remedy, cause });
+      throw new NetError("unavailable", { tried, reason: messageOf(cause), remedy, cause });
     }
   }
 

@@ -39,7 +39,7 @@ function resolveZkSetting(zk: string, files: Files): string {
   if (bytes !== undefined) return new TextDecoder().decode(bytes).trim();
   throw new NetError("not-found", {
     tried: `read the Zk file ${path}`,
-    said: "the file does not exist",
+    reason: "the file does not exist",
     remedy: "correct Zk in the Mesos-DNS configuration",
   });
 }

@@ -47,7 +47,11 @@ export async function fetchState(options: FetchOptions): Promise<MasterState> {
     }
   }
   const remedy = "the records are not updated until a master responds";
-  throw new NetError("unavailable", { tried: "read the state of the Mesos masters", said: errors.join("; "), remedy });
+  throw new NetError("unavailable", {
+    tried: "read the state of the Mesos masters",
+    reason: errors.join("; "),
+    remedy,
+  });
 }
 
 async function fetchMasterState({ host, port }: HostPort, options: FetchOptions): Promise<MasterState> {

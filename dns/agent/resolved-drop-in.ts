@@ -37,7 +37,7 @@ export async function applyDropIn(files: Files, servers: readonly Ip[]): Promise
   if (first === undefined || addresses.includes(first)) return;
   throw new NetError("conflict", {
     tried: "make this node the default DNS server of containers",
-    said: `containers copy their DNS servers from ${RESOLVED_UPSTREAMS}, where ${first} takes precedence over this node`,
+    reason: `containers copy their DNS servers from ${RESOLVED_UPSTREAMS}, where ${first} takes precedence over this node`,
     remedy: "set dns_resolved to off, so that the agent replaces resolv.conf",
   });
 }

@@ -273,7 +273,7 @@ export class RunningDns implements RunningFeature {
         view,
         isHostLocal: (address, agentAddresses) => view.isHostLocal(address, agentAddresses),
         findLeader: () => findMesosLeader(view.snapshot().nodes),
-        findTrustedLeader: () => view.snapshot().nodes.get(source.self.id)?.fact.body.speaks.leading?.address,
+        findTrustedLeader: () => view.snapshot().nodes.get(source.self.id)?.fact.body.authority.leading?.address,
       },
       files,
       log,
@@ -294,5 +294,5 @@ function listOverlayRanges(cluster: Cluster | undefined): Prefix[] {
 
 /** Returns true if the node now reports a different Mesos leader. */
 function hasLeaderChanged(before: NodeFact, after: NodeFact): boolean {
-  return before.body.speaks.leading?.address !== after.body.speaks.leading?.address;
+  return before.body.authority.leading?.address !== after.body.authority.leading?.address;
 }

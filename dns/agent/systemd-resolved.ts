@@ -33,7 +33,7 @@ export async function resetResolved(path: string): Promise<void> {
   if (status === 0) return;
   throw new NetError("io", {
     tried: `restart ${UNIT}`,
-    said: stderr.trim(),
+    reason: stderr.trim(),
     remedy: `run \`systemctl restart ${UNIT}\``,
   });
 }

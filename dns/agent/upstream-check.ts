@@ -49,7 +49,7 @@ export async function findUpstreamProblem(
   try {
     validateUpstreams(next);
   } catch (error) {
-    const { tried, said: reason } = asNetError(error);
+    const { tried, reason } = asNetError(error);
     return `the DNS server cannot ${tried}: ${reason}`;
   }
   const known = listUpstreams(current);

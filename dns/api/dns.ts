@@ -32,7 +32,7 @@ export function requireDns(api: ApiState): DnsState {
   const found = DNS_STATE.read(api);
   if (found !== undefined) return found;
   const [tried, reason] = ["query this node's DNS server", "DNS is disabled"];
-  throw new NetError("unavailable", { tried, said: reason, remedy: "run `dcos-net config set dns on`" });
+  throw new NetError("unavailable", { tried, reason, remedy: "run `dcos-net config set dns on`" });
 }
 
 /** Resolves a name in the local zones. IPv4 addresses come first. */
@@ -191,7 +191,7 @@ function readName(text: string): Name {
   const reason = `${JSON.stringify(text.slice(0, 100))} is not a valid DNS name`;
   throw new NetError("invalid", {
     tried: "look up a name",
-    said: reason,
+    reason,
     remedy: "use at most 63 bytes per label and 253 in total",
   });
 }
@@ -204,5 +204,5 @@ export function readType(text: string): number {
   if (number >= 1 && number <= 65_535) return number;
   const remedy = "use A, AAAA, SRV, CNAME, PTR, NS, SOA, ANY or TYPE<number>";
   const reason = `${JSON.stringify(text.slice(0, 30))} is not a valid record type`;
-  throw new NetError("invalid", { tried: "look up a name", said: reason, remedy });
+  throw new NetError("invalid", { tried: "look up a name", reason, remedy });
 }

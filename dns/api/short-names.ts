@@ -123,7 +123,7 @@ function toEntry(member: NetworkMember): ShortNameEntry {
 function unknownNetworkError(network: string): NetError {
   return new NetError("not-found", {
     tried: `list the short names on network ${JSON.stringify(network.slice(0, 100))}`,
-    said: "the cluster has no network of that name",
+    reason: "the cluster has no network of that name",
     remedy: "list the networks with `dcos-net network ls`",
   });
 }

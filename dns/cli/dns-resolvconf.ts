@@ -104,8 +104,7 @@ async function requireWorkingUpstreams(app: App, file: ResolvConfFile, settings:
     checkAsServer: check,
     checkAsHost: check,
   });
-  if (reason !== undefined)
-    throw new NetError("conflict", { tried: `replace ${settings.resolvConf.path}`, said: reason });
+  if (reason !== undefined) throw new NetError("conflict", { tried: `replace ${settings.resolvConf.path}`, reason });
 }
 
 function renderDesiredFile(file: ResolvConfFile, { addresses, listen, search }: DnsSettings): string {

@@ -55,7 +55,7 @@ async function run(app: App, { ipSourceRule }: Options): Promise<void> {
     const reason = "a Mesos-DNS configuration file is required";
     throw new UsageError("invalid", {
       tried: "start the Mesos-DNS replacement",
-      said: reason,
+      reason,
       remedy: "specify the file with --config FILE",
     });
   }
@@ -98,7 +98,7 @@ function readConfigFile(file: string, log: Log): MesosDnsConfig {
   const content = readTextFile(file);
   if (content === undefined) {
     const remedy = "specify the Mesos-DNS configuration file with --config";
-    throw new NetError("not-found", { tried: `read ${file}`, said: "the file does not exist", remedy });
+    throw new NetError("not-found", { tried: `read ${file}`, reason: "the file does not exist", remedy });
   }
   const config = readMesosDnsConfig(content, file, Math.floor(Date.now() / 1000));
   for (const problem of findDuplicateKeys(content, file)) log.warn("odd configuration", { problem });

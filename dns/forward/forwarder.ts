@@ -208,7 +208,7 @@ export class Forwarder implements Forwarding {
     this.#counters.failed++;
     if (result === undefined || result === "busy")
       return buildServfailReply(EXTENDED_ERROR.NOT_READY, "too many concurrent queries");
-    const error = { code: EXTENDED_ERROR.NO_REACHABLE_AUTHORITY, text: result.said };
+    const error = { code: EXTENDED_ERROR.NO_REACHABLE_AUTHORITY, text: result.reason };
     if (result.unwanted === undefined) return emptyReply(RCODE.SERVFAIL, error);
     return relayAnswer(result.unwanted, { ageSeconds: 0, extendedError: result.unwanted.extendedError ?? error });
   }
@@ -326,7 +326,7 @@ export class Forwarder implements Forwarding {
     const key = questionKey(question);
     if (result.outcome === "failed") {
       this.#failures.add(key, result, this.#options.clock.monotonic());
-      this.#options.log.debug("nobody answered", { name: question.name, said: result.said });
+      this.#options.log.debug("nobody answered", { name: question.name, reason: result.reason });
       return;
     }
     this.#failures.delete(key);
@@ -424,7 +424,7 @@ export class Forwarder implements Forwarding {
       this.#failures.clear();
       log("upstream answers again", { upstream: name });
     } else {
-      log("upstream is down", { upstream: name, said: lastFailure });
+      log("upstream is down", { upstream: name, reason: lastFailure });
       this.#watch(upstream);
     }
   };

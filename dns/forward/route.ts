@@ -51,7 +51,7 @@ export class Routes {
     for (const { zone, upstreams } of zones) {
       if (upstreams.length <= MAX_UPSTREAMS) continue;
       const reason = `the zone has ${upstreams.length} upstreams, but at most ${MAX_UPSTREAMS} are allowed`;
-      throw new NetError("invalid", { tried: `forward zone ${zone === "" ? "." : zone}`, said: reason });
+      throw new NetError("invalid", { tried: `forward zone ${zone === "" ? "." : zone}`, reason });
     }
     this.#zones = new Map(zones.map((zone) => [zone.zone, zone]));
   }
@@ -81,7 +81,7 @@ export function rejectSelfForwarding(zones: readonly ForwardZone[], own: readonl
     if (looping === undefined) continue;
     throw new NetError("invalid", {
       tried: `forward ${zone === "" ? "external names" : `zone ${zone}`} to ${formatEndpoint(looping)}`,
-      said: "this server itself listens on that address, which would create a forwarding loop",
+      reason: "this server itself listens on that address, which would create a forwarding loop",
       remedy: "use your network's resolver as the upstream",
     });
   }

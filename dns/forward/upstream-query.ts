@@ -12,7 +12,7 @@ import type { Upstream, UpstreamFailure } from "./upstream.ts";
  */
 export type QueryOutcome =
   | { readonly outcome: "answer"; readonly answer: Answer; readonly upstream: Upstream; readonly isCacheable: boolean }
-  | { readonly outcome: "failed"; readonly unwanted: Answer | undefined; readonly said: string };
+  | { readonly outcome: "failed"; readonly unwanted: Answer | undefined; readonly reason: string };
 
 export interface QueryOptions extends ExchangeContext {
   readonly policy: QueryPolicy;
@@ -221,6 +221,6 @@ export class UpstreamQuery {
       ({ upstream, error }) =>
         `${upstream.name} ${error?.cause ?? (upstream.isLooping ? "has a forwarding loop" : "did not answer in time")}`,
     );
-    return { outcome: "failed", unwanted: this.#errorResponse, said: causes.join("; ") };
+    return { outcome: "failed", unwanted: this.#errorResponse, reason: causes.join("; ") };
   }
 }

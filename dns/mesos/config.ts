@@ -130,7 +130,7 @@ export function readMesosDnsConfig(content: Uint8Array | string, file: string, s
   if (problems.length === 0) problems.push(...validateConfig(config));
   if (problems.length > 0) {
     const remedy = "correct these settings; the Mesos-DNS documentation lists the valid values";
-    throw new NetError("invalid", { tried: `use ${file}`, said: problems.join("; "), remedy });
+    throw new NetError("invalid", { tried: `use ${file}`, reason: problems.join("; "), remedy });
   }
   return {
     ...config,

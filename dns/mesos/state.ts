@@ -79,7 +79,7 @@ export async function readState(value: unknown, onSkipped: (description: string)
   const leader = parsePid(asString(state["leader"]));
   if (leader === undefined) {
     const reason = `the response has an invalid leader: ${JSON.stringify(state["leader"])?.slice(0, 100)}`;
-    throw new NetError("invalid", { tried: "read the state of a Mesos master", said: reason });
+    throw new NetError("invalid", { tried: "read the state of a Mesos master", reason });
   }
   const timeSlice = await TimeSlice.begin();
   const agents: StateAgent[] = [];

@@ -1,6 +1,7 @@
 import type { LeadingMaster } from "../../inventory/adapters/source.ts";
 import type { TaskAuthority } from "../../inventory/local/sources.ts";
 import { label } from "../../inventory/task-shape.ts";
+import { isObject } from "../../lib/formats/object.ts";
 import {
   flag,
   ipText,
@@ -9,6 +10,7 @@ import {
   object,
   oneOf,
   prefixText,
+  readField,
   text,
   textRecord,
   textSet,
@@ -43,8 +45,8 @@ export interface NodeBody extends NodeMetadata {
   readonly nextHops?: readonly string[];
   /** Keywords that explain why `nextHops` lacks an address family, such as `strict-rp-filter`. Absent if none. */
   readonly uplinkObstacles?: readonly string[];
-  /** The node's allocation request to the overlay leader. The name is part of the API. */
-  readonly wish: OverlayRequest;
+  /** The node's allocation request to the overlay leader. */
+  readonly allocationRequest: OverlayRequest;
   /** Set if the cluster definition has an allocation record for the node. A leader then waits for that record. */
   readonly allocated?: boolean;
   /** Set on a master that uses an engine and does not lead now, whichever epoch it has published. */
@@ -77,8 +79,8 @@ export interface NodeBody extends NodeMetadata {
   readonly reserved?: NodeReserved;
   /** IDs of a few live nodes whose tunnel has just stopped answering this node. Other nodes then probe them at once. */
   readonly silentPeers?: readonly string[];
-  /** The data for which this node is authoritative. The name is part of the API. */
-  readonly speaks: NodeAuthority;
+  /** The data for which this node is authoritative. */
+  readonly authority: NodeAuthority;
   /** Problems that affect other nodes, most severe first. Absent if none. The name is part of the API. */
   readonly troubles?: readonly NodeProblem[];
 }
@@ -221,7 +223,7 @@ const nodeBody = object<NodeBody>({
   tunnelSources: maybe(list(ipText, LIMIT.addresses)),
   nextHops: maybe(list(ipText, LIMIT.addresses)),
   uplinkObstacles: maybe(list(text(LIMIT.word), LIMIT.features)),
-  wish: object<OverlayRequest>({ allocateSubnet: flag, mesosBridge: flag, dockerBridge: flag }),
+  allocationRequest: object<OverlayRequest>({ allocateSubnet: flag, mesosBridge: flag, dockerBridge: flag }),
   allocated: maybe(flag),
   standby: maybe(flag),
   versions: textRecord(label, LIMIT.versions),
@@ -287,7 +289,7 @@ const nodeBody = object<NodeBody>({
     }),
   ),
   silentPeers: maybe(textSet(label, LIMIT.silentPeers)),
-  speaks: object<NodeAuthority>({
+  authority: object<NodeAuthority>({
     agents: textSet(label, LIMIT.agents),
     masterSince: maybe(natural),
     streaming: maybe(flag),
@@ -312,10 +314,25 @@ const nodeBody = object<NodeBody>({
   ),
 });
 
+/** The keys in gossip and in the API that differ from the fields' names. */
+const JSON_KEYS = { allocationRequest: "wish", authority: "speaks" } as const;
+
+function toJson(body: NodeBody): object {
+  return Object.fromEntries(
+    Object.entries(body).map(([field, value]) => [Reflect.get(JSON_KEYS, field) ?? field, value]),
+  );
+}
+
+function fromJson(value: unknown, at: string): NodeBody {
+  const renamed = Object.entries(JSON_KEYS).map(([field, key]) => [field, readField(value, key)]);
+  return nodeBody(isObject(value) ? { ...Object.fromEntries(renamed), ...value } : value, at);
+}
+
 export const nodes: KindDefinition<NodeFact> = {
   kind: "node",
   order: 1,
-  body: nodeBody,
+  body: fromJson,
+  toWire: toJson,
   keyOf: (_body, owner) => owner,
   choose: ([fact]) => fact,
 };

@@ -110,7 +110,7 @@ export class TransitFilter {
     } catch (error) {
       throw new NetError("kernel", {
         tried: `keep this host from routing IPv${family} packets for other machines`,
-        said: messageOf(error),
+        reason: messageOf(error),
         remedy: `install nftables, or make the host a router: ${formatRouterCommand(family)}`,
         cause: error,
       });

@@ -80,7 +80,7 @@ function readFormat(files: Files, stateDir: string, latest: number): number {
   if (format <= latest) return format;
   throw new NetError("invalid", {
     tried: `open ${stateDir}`,
-    said: `the stored data has format ${format}, but this release reads only formats up to ${latest}`,
+    reason: `the stored data has format ${format}, but this release reads only formats up to ${latest}`,
     remedy: "install the newer release again, and run its `dcos-net rollback` before you downgrade",
   });
 }

@@ -1,4 +1,4 @@
-import { decodeFact } from "../../facts/codec.ts";
+import { decodeFact, parseFact } from "../../facts/codec.ts";
 import { type Fact, factName, parseFactName, type WorkloadFact } from "../../facts/fact.ts";
 import type { GossipedValue } from "../../facts/gossiped.ts";
 import type { FactChange, Snapshot } from "../../facts/view.ts";
@@ -20,6 +20,7 @@ import {
   parseValue,
   publishesContainerFacts,
 } from "../migrations/container-facts.ts";
+import { isObjectFact } from "./peers.ts";
 
 // While a node runs release 0.5.0, its peers put the new kinds of facts into envelopes, which it ignores, and add the
 // facts that it expects. They never read these copies: an owner's node fact shows which form to read.
@@ -153,7 +154,9 @@ export function joinParts(facts: readonly (Fact | PartFact)[]): FactChange[] {
   const isPart = (fact: Fact | PartFact): fact is PartFact => isPartKind(fact.kind);
   const byOwner = Map.groupBy(facts.filter(isPart), ({ owner }) => owner);
   return [
-    ...facts.flatMap((fact): FactChange | [] => (isPart(fact) ? [] : { type: "put", fact })),
+    ...facts.flatMap((fact): FactChange | [] =>
+      isPart(fact) || isObjectFact(`${fact.kind}/`) ? [] : { type: "put", fact: parseFact(fact) },
+    ),
     ...[...byOwner].flatMap(([owner, parts]) => new ContainerFacts(owner).apply(parts.map(encodePart))),
   ];
 }

@@ -11,7 +11,7 @@ export const watchDirectory: WatchDirectory = (path, onChange) => {
   } catch (cause) {
     throw new NetError("io", {
       tried: `watch ${path}`,
-      said: messageOf(cause),
+      reason: messageOf(cause),
       remedy: "raise fs.inotify.max_user_watches and fs.inotify.max_user_instances",
       cause,
     });

@@ -186,7 +186,7 @@ function hiddenTaskError(side: "agent" | "master", key: string): NetError {
   const other = side === "agent" ? "master" : "agent";
   return new NetError("invalid", {
     tried: `see all tasks of this host at the Mesos ${side}`,
-    said: `it omits tasks that the Mesos ${other} reports, such as ${key.slice(0, 200)}, so the ${other}'s list applies`,
+    reason: `it omits tasks that the Mesos ${other} reports, such as ${key.slice(0, 200)}, so the ${other}'s list applies`,
     remedy: `check that the agent is registered with the master, and ${VIEW_PERMISSIONS} in the ACLs of the Mesos ${side}`,
   });
 }
@@ -195,7 +195,7 @@ function hiddenTaskError(side: "agent" | "master", key: string): NetError {
 function sharedAgentError(nodes: readonly string[]): NetError {
   return new NetError("invalid", {
     tried: "determine the host of the Mesos tasks",
-    said: `several nodes poll the same Mesos agent, such as ${nodes.toSorted().slice(0, 2).join(" and ")}`,
+    reason: `several nodes poll the same Mesos agent, such as ${nodes.toSorted().slice(0, 2).join(" and ")}`,
     remedy: "set mesos_agent on each node to the Mesos agent of that host",
   });
 }

@@ -85,7 +85,7 @@ export function createPublishingSink(
 function rejectedContainerError(name: string, cause: NetError): NetError {
   return new NetError("invalid", {
     tried: `publish the names of container ${name.slice(0, 100)}`,
-    said: cause.said ?? cause.message,
+    reason: cause.reason ?? cause.message,
     remedy: "recreate the container with fewer or shorter aliases and links",
     cause,
   });

@@ -135,7 +135,7 @@ export class TaskEnds {
       const { agent, at, observer } = fact.body;
       if (at === undefined || has(key) || !hasAgent(agent.id)) continue;
       const correctsItself =
-        observer === "node" ? nodes.get(fact.owner)?.fact.body.speaks.arbitrates : view.hasMasterStream(fact.owner);
+        observer === "node" ? nodes.get(fact.owner)?.fact.body.authority.arbitrates : view.hasMasterStream(fact.owner);
       if (correctsItself) continue;
       if (before.get(key) === at) this.#end(key, at + 1, "master");
       else suspects.set(key, at);

@@ -17,7 +17,7 @@ export interface NodeReport {
   readonly body: {
     readonly name: string;
     readonly addresses: readonly string[];
-    readonly speaks: { readonly agents: readonly string[]; readonly arbitrates?: boolean };
+    readonly authority: { readonly agents: readonly string[]; readonly arbitrates?: boolean };
   };
 }
 
@@ -55,7 +55,7 @@ export function createHostIndexer(): Site["indexHosts"] {
 
 /** Returns the IDs and addresses by which a Mesos master's report can name a node. */
 export function listHostKeys({ body }: NodeReport): string[] {
-  return [...body.speaks.agents, ...body.addresses];
+  return [...body.authority.agents, ...body.addresses];
 }
 
 /** Returns the node with the first known address or Mesos agent ID. If two nodes have it, the later report wins. */

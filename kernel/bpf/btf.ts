@@ -132,6 +132,6 @@ export class Btf {
   }
 }
 
-function btfError(said: string): NetError {
-  return new NetError("unsupported", { tried: "read the kernel's type information (BTF)", said });
+function btfError(reason: string): NetError {
+  return new NetError("unsupported", { tried: "read the kernel's type information (BTF)", reason });
 }

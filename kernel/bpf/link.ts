@@ -24,7 +24,7 @@ export class CgroupLink {
     const reason = "permission denied, or another program is attached exclusively";
     throw bpfError(EPERM, {
       tried,
-      said: reason,
+      reason,
       remedy: "run as root, and check for other programs with `bpftool cgroup tree`",
     });
   }

@@ -218,7 +218,7 @@ export class BpfMap {
   #updateError(errno: number): Error {
     const tried = `write to BPF map ${this.spec.name}`;
     if (errno !== E2BIG) return bpfError(errno, { tried });
-    return bpfError(errno, { tried, said: `the map is full (${this.spec.capacity} elements)` });
+    return bpfError(errno, { tried, reason: `the map is full (${this.spec.capacity} elements)` });
   }
 }
 

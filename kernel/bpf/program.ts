@@ -130,9 +130,9 @@ function loadError({ name, hook }: ProgramSpec, errno: number, log: string): Err
   const tried = `load BPF program ${name} for ${hook}`;
   const lines = log.trimEnd().split("\n");
   const logTail = lines.slice(-LOG_LINES).map((line) => line.slice(0, LINE_MAX));
-  if (log !== "") return bpfError(errno, { tried, said: `verifier log:\n${logTail.join("\n")}` });
+  if (log !== "") return bpfError(errno, { tried, reason: `verifier log:\n${logTail.join("\n")}` });
   if (errno !== EINVAL) return bpfError(errno, { tried });
-  return bpfError(errno, { tried, said: `the kernel does not support ${hook}`, remedy: "use Linux 5.9 or later" });
+  return bpfError(errno, { tried, reason: `the kernel does not support ${hook}`, remedy: "use Linux 5.9 or later" });
 }
 
 /** Closes the descriptor. An attached program remains loaded. */

@@ -32,7 +32,7 @@ export async function countInWorker(socket: Netlink, only?: FlowDestination): Pr
       worker.postMessage({ descriptor, only } satisfies CountRequest);
     });
     if ("flows" in reply) return reply.flows;
-    throw new NetError("kernel", { tried: "count open connections", said: reply.problem });
+    throw new NetError("kernel", { tried: "count open connections", reason: reply.problem });
   } finally {
     pending.delete(descriptor);
     if (pending.size === 0) {

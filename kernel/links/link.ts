@@ -169,7 +169,7 @@ function encodeAlias(alias: string): Uint8Array {
   if (bytes.length <= ALIAS_BYTES_MAX) return bytes;
   throw new NetError("invalid", {
     tried: `set a link alias of ${bytes.length} bytes`,
-    said: `ERANGE (at most ${ALIAS_BYTES_MAX} bytes are allowed)`,
+    reason: `ERANGE (at most ${ALIAS_BYTES_MAX} bytes are allowed)`,
     errno: "ERANGE",
   });
 }
@@ -316,7 +316,7 @@ export function macBytes(mac: Mac): Uint8Array {
 function invalidMacError(mac: Mac): NetError {
   return new NetError("invalid", {
     tried: `read ${JSON.stringify(mac)} as a MAC address`,
-    said: "invalid format",
+    reason: "invalid format",
     remedy: "use six hexadecimal bytes such as 0a:58:0a:01:00:05",
   });
 }

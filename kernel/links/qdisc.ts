@@ -56,7 +56,7 @@ function replaceRoot(kernel: Kernel, dev: string, kind: string, addOptions: (mes
     const remedy = `load or build the kernel module sch_${kind}`;
     throw new NetError("unsupported", {
       tried,
-      said: "the kernel does not support this queueing discipline",
+      reason: "the kernel does not support this queueing discipline",
       remedy,
     });
   }

@@ -167,7 +167,7 @@ function attributeLength(bytes: Uint8Array, offset: number): number {
 export function malformedReplyError(reason: string): NetError {
   return new NetError("kernel", {
     tried: "read a netlink reply",
-    said: reason,
+    reason,
     remedy: "report this with your kernel version",
   });
 }

@@ -37,7 +37,7 @@ export function resolveGenericFamily(socket: Netlink, name: string, remedy: stri
     if (!hasErrno(cause, "ENOENT")) throw cause;
     throw new NetError("unsupported", {
       tried: tried(),
-      said: "the kernel does not support this family",
+      reason: "the kernel does not support this family",
       remedy,
       errno: "ENOENT",
       cause,

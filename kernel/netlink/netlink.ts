@@ -204,7 +204,7 @@ export class Netlink {
       const index = message.sequence - first - 1;
       // Errors for the whole batch, such as a failed commit, carry the sequence number of `begin`.
       const tried = requests[index]?.tried ?? (() => `commit ${requests.length} changes`);
-      if (errno !== 0) firstError ??= errnoError(errno, { tried: tried(), said: text });
+      if (errno !== 0) firstError ??= errnoError(errno, { tried: tried(), reason: text });
       return index < 0 || index === requests.length - 1;
     });
     if (firstError !== undefined) throw firstError;
@@ -361,7 +361,7 @@ export class Netlink {
       const request = requests[index];
       if (message.type !== NLMSG_ERROR || index >= end || request === undefined) return false;
       const { errno, text } = decodeError(message);
-      if (errno !== 0) outcome[index] = errnoError(errno, { tried: request.tried(), said: text });
+      if (errno !== 0) outcome[index] = errnoError(errno, { tried: request.tried(), reason: text });
       return index === end - 1;
     });
   }
@@ -380,7 +380,7 @@ export class Netlink {
     if (length === -EAGAIN) {
       throw new NetError("timeout", {
         tried: `receive the reply to netlink request ${sequence}`,
-        said: `timed out after ${REPLY_TIMEOUT_S} s`,
+        reason: `timed out after ${REPLY_TIMEOUT_S} s`,
       });
     }
     if (length < 0) throw errnoError(-length, { tried: "read a netlink reply" });
@@ -421,7 +421,7 @@ class Dump<T> {
 function dumpInterruptedError(request: Request): NetError {
   return new NetError("busy", {
     tried: request.tried(),
-    said: `the table changed during each of ${DUMP_TRIES} dump attempts`,
+    reason: `the table changed during each of ${DUMP_TRIES} dump attempts`,
     remedy: "retry when the table changes less often",
   });
 }
@@ -437,7 +437,7 @@ interface ReplyStatus {
 }
 
 function throwOnError({ errno, text }: ReplyStatus, request: Request): void {
-  if (errno !== 0) throw errnoError(errno, { tried: request.tried(), said: text });
+  if (errno !== 0) throw errnoError(errno, { tried: request.tried(), reason: text });
 }
 
 /** NLMSG_DONE carries a status like NLMSG_ERROR, but its attributes directly follow the errno. */

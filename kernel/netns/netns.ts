@@ -70,7 +70,7 @@ export function openCurrentNetns(): OpenNetns {
   if (netns === undefined) {
     throw new NetError("unavailable", {
       tried: `open ${path}`,
-      said: "the file does not exist",
+      reason: "the file does not exist",
       remedy: "mount /proc",
     });
   }
@@ -138,7 +138,7 @@ export function createNetns(path: string): void {
   if (!linuxFiles.create(path, "", 0o444)) {
     throw new NetError("already-exists", {
       tried: `create network namespace ${path}`,
-      said: "the file exists",
+      reason: "the file exists",
       errno: "EEXIST",
     });
   }

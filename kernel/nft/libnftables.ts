@@ -150,7 +150,7 @@ function openContext(enter: <T>(action: () => T) => T): LibrarySession {
   if (context === undefined) {
     throw new NetError("kernel", {
       tried: "open nftables",
-      said: "libnftables could not open a netlink socket",
+      reason: "libnftables could not open a netlink socket",
       remedy: "run as root",
     });
   }
@@ -169,7 +169,7 @@ function nftError(text: string, errors: string): NetError {
   const known = ERRNO_OF_TEXT.find(([phrase]) => reason.includes(phrase));
   return new NetError(known?.[2] ?? "kernel", {
     tried: `run nft ${quote(text.trim())}`,
-    said: quote(reason),
+    reason: quote(reason),
     ...(known === undefined ? {} : { errno: known[1] }),
   });
 }

@@ -20,7 +20,7 @@ export function captureLibrarySocket(open: () => void): number {
   open();
   const [descriptor, ...others] = listNetfilterSockets().filter((each) => !before.has(each));
   if (descriptor === undefined || others.length > 0)
-    throw new NetError("unsupported", { tried, said: "the library did not open exactly one socket" });
+    throw new NetError("unsupported", { tried, reason: "the library did not open exactly one socket" });
   // A child process that inherited the socket would keep the tables locked after this process exits.
   systemCall(tried, "fcntl", descriptor, F_SETFD, FD_CLOEXEC);
   return duplicateSocket(tried, descriptor);

@@ -21,7 +21,7 @@ export class NftListing {
     if (context !== undefined) return new NftListing(library, context);
     throw new NetError("kernel", {
       tried: "open nftables",
-      said: "libnftables could not open a netlink socket",
+      reason: "libnftables could not open a netlink socket",
       remedy: "run as root",
     });
   }

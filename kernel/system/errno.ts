@@ -80,13 +80,13 @@ export function errnoName(errno: number): string {
   return ERRNO[errno] ?? `errno ${errno}`;
 }
 
-/** Creates a NetError for a positive errno. The kernel's message in `details.said` is appended to the errno name. */
+/** Creates a NetError for a positive errno. The kernel's message in `details.reason` is appended to the errno name. */
 export function errnoError(errno: number, details: Omit<NetErrorDetails, "errno">): NetError {
   return namedErrnoError(errnoName(errno), details);
 }
 
 /** Like {@link errnoError}, but takes an errno name. */
 export function namedErrnoError(name: string, details: Omit<NetErrorDetails, "errno">): NetError {
-  const reason = details.said === undefined || details.said === "" ? name : `${name} (${details.said})`;
-  return new NetError(ERROR_CODES[name] ?? "kernel", { ...details, said: reason, errno: name });
+  const reason = details.reason === undefined || details.reason === "" ? name : `${name} (${details.reason})`;
+  return new NetError(ERROR_CODES[name] ?? "kernel", { ...details, reason, errno: name });
 }

@@ -222,7 +222,7 @@ function loadNftables(): LibNftables {
   } catch (cause) {
     throw new NetError("unavailable", {
       tried: "load libnftables.so.1",
-      said: cause instanceof Error ? cause.message : String(cause),
+      reason: cause instanceof Error ? cause.message : String(cause),
       remedy: "install the library (Debian: libnftables1, Fedora: nftables)",
       cause,
     });

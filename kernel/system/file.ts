@@ -37,7 +37,7 @@ const utf8 = new TextEncoder();
 
 function fileError(errno: number, tried: string): NetError {
   const name = errnoName(errno);
-  return namedErrnoError(name, { tried, said: STORAGE_ERRORS[name] ?? "" });
+  return namedErrnoError(name, { tried, reason: STORAGE_ERRORS[name] ?? "" });
 }
 
 /** Opens `path` and returns a descriptor, or a negated errno. */
@@ -73,7 +73,7 @@ export function readAll(descriptor: number, what: string, limit: number): Uint8A
     if (count === 0) return buffer.subarray(0, length);
     length += count;
     if (length > limit)
-      throw new NetError("invalid", { tried: `read ${what}`, said: `the content is larger than ${limit} bytes` });
+      throw new NetError("invalid", { tried: `read ${what}`, reason: `the content is larger than ${limit} bytes` });
     if (length === buffer.length) {
       const larger = new Uint8Array(Math.min(buffer.length * 4, limit + 1));
       larger.set(buffer);
@@ -287,7 +287,7 @@ function pollForLock(path: string, waitMs: number, attempt: (descriptor: number)
     if (result !== -EAGAIN) throw fileError(-result, `lock ${path}`);
     throw new NetError("busy", {
       tried: `lock ${path}`,
-      said: `another process has held the lock for more than ${waitMs} ms`,
+      reason: `another process has held the lock for more than ${waitMs} ms`,
       remedy: `find the process with: fuser ${path}`,
     });
   }

@@ -41,7 +41,7 @@ export function dropPrivileges({ uid, gid }: User): void {
     if (linuxFiles.list("/proc/self/task").some(hasCapabilities)) throw new Error("a thread has kept its capabilities");
   } catch (cause) {
     const remedy = "give the agent CAP_SETUID, CAP_SETGID and CAP_KILL, and set no secure bits";
-    throw new NetError("permission", { tried: `switch to user ${uid}`, said: messageOf(cause), remedy, cause });
+    throw new NetError("permission", { tried: `switch to user ${uid}`, reason: messageOf(cause), remedy, cause });
   }
   // A change of user resets both attributes.
   systemCall("forbid tracing", "prctl", PR.SET_DUMPABLE, 0);

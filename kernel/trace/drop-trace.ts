@@ -20,7 +20,7 @@ export interface DropLayout {
 
 /** Extracts the layout from the contents of {@link KERNEL_BTF} in small steps. Throws `unsupported`. */
 export function* parseDropLayout(bytes: Uint8Array | undefined): Generator<void, DropLayout> {
-  const unsupported = (said: string) => new NetError("unsupported", { tried: "trace dropped packets", said });
+  const unsupported = (reason: string) => new NetError("unsupported", { tried: "trace dropped packets", reason });
   if (bytes === undefined) throw unsupported(`the kernel has no type information (${KERNEL_BTF})`);
   const btf = yield* Btf.parse(bytes, ["sk_buff", "net_device", "sock", "net", "skb_drop_reason"]);
   const reasons = btf.enumNames("skb_drop_reason");

@@ -15,7 +15,7 @@ export function openContainerKernel(kernel: Kernel, path: string, container: str
   if (netns !== undefined) return kernel.within(netns);
   throw new NetError("not-found", {
     tried: `find container ${JSON.stringify(container.slice(0, 100))}`,
-    said: "no matching process, network namespace or overlay container exists on this node",
+    reason: "no matching process, network namespace or overlay container exists on this node",
     remedy: "specify the container's Docker name, process ID, network namespace path or full CNI container ID",
   });
 }

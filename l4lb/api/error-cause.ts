@@ -5,5 +5,5 @@ export const L4LB_IS_OFF = "the setting l4lb is off";
 
 /** Matches only the setting's name, to include a load balancer that could not start because of its settings. */
 export function isL4lbUnavailable(error: unknown): boolean {
-  return error instanceof NetError && error.code === "unavailable" && error.said?.includes("l4lb") === true;
+  return error instanceof NetError && error.code === "unavailable" && error.reason?.includes("l4lb") === true;
 }

@@ -86,12 +86,12 @@ export function requireVips(state: VipState | undefined): VipReport {
   const tried = "read this node's virtual IPs";
   if (state === undefined) {
     const remedy = "run `dcos-net config set l4lb auto`";
-    throw new HttpError(503, "unavailable", { tried, said: L4LB_IS_OFF, remedy });
+    throw new HttpError(503, "unavailable", { tried, reason: L4LB_IS_OFF, remedy });
   }
   const vips = state.current();
   if (vips !== undefined) return vips;
   const remedy = "retry in a few seconds; if the error persists, run `dcos-net status`";
-  throw new HttpError(503, "unavailable", { tried, said: state.problem() ?? "the agent has just started", remedy });
+  throw new HttpError(503, "unavailable", { tried, reason: state.problem() ?? "the agent has just started", remedy });
 }
 
 /** Formats a virtual IP as its DNS name or address, followed by the port. */

@@ -38,7 +38,7 @@ async function showOne(app: App, name: string, options: ApiOptions): Promise<voi
   if (vips.length === 0) {
     throw new NetError("not-found", {
       tried: `show virtual IP ${JSON.stringify(name.slice(0, 100))}`,
-      said: "no virtual IP has this name or address",
+      reason: "no virtual IP has this name or address",
       remedy: "list the virtual IPs with `dcos-net vip ls`, or diagnose a missing one with `dcos-net trace vip`",
     });
   }

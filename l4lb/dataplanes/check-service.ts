@@ -13,7 +13,7 @@ export function checkService(service: Service): void {
   if (reason === undefined) return;
   throw new NetError("invalid", {
     tried: `configure service ${serviceName(service)}`,
-    said: reason,
+    reason,
     remedy: "correct the service",
   });
 }

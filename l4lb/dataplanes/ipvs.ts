@@ -348,7 +348,7 @@ function checkSchedulerLimit(change: Change): Error | undefined {
   if (backends.length <= max) return undefined;
   return new NetError("unsupported", {
     tried: `use scheduler ${scheduler} for ${serviceName(change.service)}`,
-    said: `${backends.length} backends exceed the IPVS scheduler's limit of ${max}, so ${FALLBACK_SCHEDULER} is used`,
+    reason: `${backends.length} backends exceed the IPVS scheduler's limit of ${max}, so ${FALLBACK_SCHEDULER} is used`,
     remedy: "choose another scheduler",
   });
 }
@@ -374,7 +374,7 @@ function missingSchedulerError({ change, key }: PendingChange, cause: Error): Ne
   const wanted = change.do === "put" ? change.service.scheduler : FALLBACK_SCHEDULER;
   return new NetError("unsupported", {
     tried: `use scheduler ${wanted} for ${serviceName(key)}`,
-    said: `the kernel has no such scheduler, so ${FALLBACK_SCHEDULER} is used`,
+    reason: `the kernel has no such scheduler, so ${FALLBACK_SCHEDULER} is used`,
     remedy: `load the scheduler's kernel module (modprobe ip_vs_${wanted === "rr" ? "wrr" : wanted})`,
     errno: "ENOENT",
     cause,
@@ -384,7 +384,7 @@ function missingSchedulerError({ change, key }: PendingChange, cause: Error): Ne
 function conflictError(key: ServiceKey): NetError {
   return new NetError("conflict", {
     tried: `add virtual service ${serviceName(key)}`,
-    said: "another program owns an IPVS service with this address and port",
+    reason: "another program owns an IPVS service with this address and port",
     remedy: "remove that service (ipvsadm --delete-service), or give the virtual IP another address or port",
   });
 }

@@ -75,7 +75,7 @@ export class SocketResources {
     if (cgroup === undefined) {
       throw new NetError("not-found", {
         tried: `use cgroup ${this.paths.cgroup}`,
-        said: "the directory does not exist",
+        reason: "the directory does not exist",
         remedy: "mount cgroup2, or set l4lb_cgroup to an existing cgroup directory",
       });
     }

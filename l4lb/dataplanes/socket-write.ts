@@ -101,7 +101,7 @@ function validateChange(change: Change): NetError | undefined {
   const mapped = [service, ...service.backends].find(({ ip }) => isMapped(ip));
   if (mapped === undefined) return undefined;
   const reason = `${formatIp(mapped.ip)} is an IPv4 address in IPv6 form`;
-  return new NetError("invalid", { tried: `configure service ${serviceName(service)}`, said: reason });
+  return new NetError("invalid", { tried: `configure service ${serviceName(service)}`, reason });
 }
 
 function prepareStep(maps: SocketMaps, change: Change, index: number): Step {

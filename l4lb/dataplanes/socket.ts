@@ -86,7 +86,7 @@ class SocketDataplane implements Dataplane {
 function unpreparedError(): NetError {
   return new NetError("unavailable", {
     tried: "change services of the socket data plane",
-    said: "the BPF maps do not exist",
+    reason: "the BPF maps do not exist",
     remedy: "prepare the data plane first",
   });
 }

@@ -45,7 +45,7 @@ function ensureLink(kernel: Kernel): string[] {
   }
   throw new NetError("unsupported", {
     tried: `create link ${VIP_DEVICE}`,
-    said: refusals.map(messageOf).join("; "),
+    reason: refusals.map(messageOf).join("; "),
     remedy: "load the kernel module dummy",
   });
 }
@@ -104,7 +104,7 @@ export function changeVipRoutes(
       ? error
       : new NetError("kernel", {
           tried: `${verb} the route of virtual IP ${formatIp(ip)}`,
-          said: messageOf(error),
+          reason: messageOf(error),
           cause: error,
         });
   });

@@ -222,7 +222,7 @@ export class AcmeClient {
       if (!["pending", "processing", "ready"].includes(status)) {
         const problem = [error, ...challenges.map((challenge) => challenge.error)].find(Boolean);
         const failure = problemToError(operation.tried, problem, `the server reports the status ${status}`, { reason });
-        throw new InvalidStatusError(failure.tried, failure.said ?? "", failure.details);
+        throw new InvalidStatusError(failure.tried, failure.reason ?? "", failure.details);
       }
       const waitMs = Math.max(POLL_MS, this.#session.retryAfter(response) ?? 0);
       if (!(await this.#session.pause(operation, waitMs))) throw timedOut(operation, waitMs);

@@ -31,8 +31,8 @@ export interface AcmeErrorDetails {
 export class AcmeError extends NetError {
   readonly details: AcmeErrorDetails;
 
-  constructor(tried: string, said: string, details: AcmeErrorDetails) {
-    super("unavailable", { tried, said });
+  constructor(tried: string, reason: string, details: AcmeErrorDetails) {
+    super("unavailable", { tried, reason });
     this.details = details;
   }
 }
@@ -55,11 +55,20 @@ const CAUSES: ReadonlyMap<string, FailureCause> = new Map([
   ["unsupportedIdentifier", "name"],
 ]);
 
-/** Converts a problem document to an error. `said` and `details.reason` apply if the document specifies neither. */
-export function problemToError(tried: string, problem: Problem, said: string, details: AcmeErrorDetails): AcmeError {
+/** Converts a problem document to an error. `fallback` and `details.reason` apply if the document specifies neither. */
+export function problemToError(
+  tried: string,
+  problem: Problem,
+  fallback: string,
+  details: AcmeErrorDetails,
+): AcmeError {
   const type = problem?.type.replace("urn:ietf:params:acme:error:", "");
   const reason = CAUSES.get(type ?? "") ?? details.reason;
-  return new AcmeError(tried, (problem?.detail || problem?.type || said).slice(0, 500), { ...details, type, reason });
+  return new AcmeError(tried, (problem?.detail || problem?.type || fallback).slice(0, 500), {
+    ...details,
+    type,
+    reason,
+  });
 }
 
 export function malformedReplyError(problem: string): AcmeError {

@@ -265,16 +265,16 @@ export class AcmeManager {
     const earlyRetries = Math.max(0, ...earlier.map((each) => each.earlyRetries ?? 0));
     const { reason: cause, waitMs: wanted } = error instanceof AcmeError ? error.details : NODE_FAILURE;
     const waitMs = backoffMs(times, wanted, cause);
-    const reason = (error instanceof AcmeError && error.said) || messageOf(error);
+    const reason = (error instanceof AcmeError && error.reason) || messageOf(error);
     // Facts accept only well-formed text without control characters.
-    const said = reason
+    const problem = reason
       .replace(/\p{Cc}/gu, " ")
       .slice(0, 1000)
       .toWellFormed();
-    log.warn("certificate refused", { name, problem: said, cause, again_in_s: Math.round(waitMs / 1000) });
+    log.warn("certificate refused", { name, problem, cause, again_in_s: Math.round(waitMs / 1000) });
     const until = Math.ceil(clock.now() + waitMs);
     const earlyFrom = Math.floor(clock.now() + earlyRetryDelayMs(earlyRetries, wanted));
-    const refusal = { said, times, until, cause, generation, earlyRetries, earlyFrom };
+    const refusal = { said: problem, times, until, cause, generation, earlyRetries, earlyFrom };
     this.#endOrder(name, { ...refusal, ...(hasSavedOrder(name) && { resumable: true }) });
   }
 
@@ -307,7 +307,7 @@ export class AcmeManager {
     if (localState === undefined)
       throw new NetError("unavailable", {
         tried: `get a certificate for ${name}`,
-        said: "the hostname no longer needs a certificate",
+        reason: "the hostname no longer needs a certificate",
       });
     this.#publishState({ ...localState, answers: [...(localState.answers ?? []), answer] });
     const { nodes } = view.snapshot();
@@ -333,7 +333,7 @@ export class AcmeManager {
     if (certificate === undefined || (fetched !== undefined && certificate.fingerprint !== fetched.fingerprint)) {
       throw new NetError("invalid", {
         tried: `store the certificate for ${name}`,
-        said: "the certificate is corrupt or is not the one requested",
+        reason: "the certificate is corrupt or is not the one requested",
       });
     }
     // An ordered key has not left this node, so it also satisfies the requests that arrived during the order.

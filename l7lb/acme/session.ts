@@ -152,7 +152,7 @@ export class AcmeSession {
       return account;
     } catch (error) {
       if (!isRejection(error) || error.details.reason !== "other") throw error;
-      throw new AcmeError(error.tried, error.said ?? "", { reason: "account" });
+      throw new AcmeError(error.tried, error.reason ?? "", { reason: "account" });
     }
   }
 
@@ -231,7 +231,9 @@ export class AcmeSession {
       },
     );
     // Let's Encrypt reports overload as status 503 with the type rateLimited.
-    throw status === 503 ? new AcmeError(tried, error.said ?? "", { ...error.details, reason: "unavailable" }) : error;
+    throw status === 503
+      ? new AcmeError(tried, error.reason ?? "", { ...error.details, reason: "unavailable" })
+      : error;
   }
 
   async #loadSigner(): Promise<Signer> {

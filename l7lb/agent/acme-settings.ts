@@ -38,7 +38,7 @@ export function resolveDirectoryUrl(text: string): string {
   if (URL.parse(url)?.protocol === "https:") return url;
   throw new NetError("invalid", {
     tried: "use the setting l7_acme",
-    said: `${JSON.stringify(text)} is not an HTTPS URL`,
+    reason: `${JSON.stringify(text)} is not an HTTPS URL`,
     remedy: `use ${[...DIRECTORIES.keys()].join(", ")}, or an ACME directory URL`,
   });
 }
@@ -49,7 +49,7 @@ export function resolveBinding(config: Config): AccountBinding | undefined {
   if (keyId !== "" && path !== "") return { keyId, readKey: () => readBindingKey(path) };
   throw new NetError("invalid", {
     tried: "use external account binding",
-    said: "only one of l7_acme_eab_key_id and l7_acme_eab_key_file is set",
+    reason: "only one of l7_acme_eab_key_id and l7_acme_eab_key_file is set",
     remedy: "set both settings, or neither",
   });
 }

@@ -129,7 +129,9 @@ export class RunningAcme {
   /** Describes the needed and the stored certificates. `served` lists the certificates that HAProxy gets. */
   *list(served: readonly CertificateReport[]): Generator<LocalCertificate> {
     const { source, clock } = this.#dependencies;
-    const problems = new Map([...this.problems()].map(({ name, said, remedy }) => [name, { problem: said, remedy }]));
+    const problems = new Map(
+      [...this.problems()].map(({ name, said: problem, remedy }) => [name, { problem, remedy }]),
+    );
     const issued = served.filter(({ file }) => file.startsWith(ACME_PREFIX));
     const reports = new Map(issued.flatMap((report) => report.names.map((name) => [name, report] as const)));
     for (const { entry: name } of this.#names.invalid)
@@ -162,7 +164,7 @@ export class RunningAcme {
     if (pem === undefined) {
       throw new NetError("not-found", {
         tried: `revoke the certificate for ${name}`,
-        said: "the node no longer has its key",
+        reason: "the node no longer has its key",
       });
     }
     await this.#client.revoke(name, pem);
@@ -223,8 +225,8 @@ export function createTransport(authorities: string): SessionOptions["sendReques
     } catch (error) {
       const code = readString(error, "code") ?? "";
       if (code === "EMSGSIZE") throw new AcmeError("read an ACME response", messageOf(error), { reason: "other" });
-      const said = `the request to ${new URL(url).host} failed: ${messageOf(error)}`;
-      throw new AcmeError(tried, said, { reason: VERIFICATION_ERROR.test(code) ? "untrusted" : "unreachable" });
+      const reason = `the request to ${new URL(url).host} failed: ${messageOf(error)}`;
+      throw new AcmeError(tried, reason, { reason: VERIFICATION_ERROR.test(code) ? "untrusted" : "unreachable" });
     }
   };
 }

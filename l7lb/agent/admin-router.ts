@@ -137,6 +137,6 @@ function listMasters({ nodes }: Snapshot): Master[] {
 export function checkAdminRouterAddress(address: string): void {
   if (address !== "" && tryParseIp(address) === undefined) {
     const reason = `${JSON.stringify(address)} is not an IP address`;
-    throw new NetError("invalid", { tried: "use the setting l7_admin_router_address", said: reason });
+    throw new NetError("invalid", { tried: "use the setting l7_admin_router_address", reason });
   }
 }

@@ -94,7 +94,7 @@ export function readContent(path: string): FileContent {
     if (bytes === undefined) return { problem: "ENOENT: no such file or directory" };
     return { text: Buffer.from(bytes).toString("latin1") };
   } catch (error) {
-    return { problem: (error instanceof NetError && error.said) || messageOf(error) };
+    return { problem: (error instanceof NetError && error.reason) || messageOf(error) };
   }
 }
 

@@ -10,7 +10,7 @@ export function serveCertificateRequests({ rpc }: Pick<ClusterSource, "rpc">, l7
   const stopListing = rpc.handle(LIST_CERTIFICATES, async () => {
     const certificates = l7.listCertificates();
     if (certificates === undefined) {
-      throw new NetError("unavailable", { tried: "list the certificates", said: "the load balancer is starting" });
+      throw new NetError("unavailable", { tried: "list the certificates", reason: "the load balancer is starting" });
     }
     // Let HAProxy load a certificate before it is reported as valid.
     await Promise.all([...l7.pools()].map(({ balancer }) => balancer()?.refresh()));

@@ -30,7 +30,7 @@ export function serveCertificates(
     if (shared !== undefined) return shared;
     throw new NetError("unavailable", {
       tried: `fetch the certificate from node ${source.self.id}`,
-      said: `that node lacks the certificate, or does not know that node ${caller} serves the hostname`,
+      reason: `that node lacks the certificate, or does not know that node ${caller} serves the hostname`,
     });
   });
 }

@@ -51,19 +51,19 @@ export function createHaproxyHost(
         // Enable the unit, so that after a reboot HAProxy serves traffic before the agent is up.
         await run(["systemctl", "enable", unit]);
         // At shutdown, the unit can stop before the agent. The default job mode could then cancel the shutdown.
-        const { status, said: output } = await run(["systemctl", "restart", "--job-mode=fail", unit]);
+        const { status, reason: output } = await run(["systemctl", "restart", "--job-mode=fail", unit]);
         if (status === 0) return;
         throw new NetError("unavailable", {
           tried: `start ${unit}`,
-          said: output,
+          reason: output,
           remedy: `run \`systemctl status ${unit}\``,
         });
       }
       const { config, masterSocket } = environment;
       const master = `${masterSocket},mode,600`;
       const pid = `${directory}/haproxy.pid`;
-      const { status, said: output } = await run([program, "-W", "-D", "-f", config, "-S", master, "-p", pid]);
-      if (status !== 0) throw new NetError("unavailable", { tried: `start ${program}`, said: output });
+      const { status, reason: output } = await run([program, "-W", "-D", "-f", config, "-S", master, "-p", pid]);
+      if (status !== 0) throw new NetError("unavailable", { tried: `start ${program}`, reason: output });
     },
     probe({ address, port }, isShared) {
       const wildcards = environment.ipv6 ? ["0.0.0.0", "::"] : ["0.0.0.0"];
@@ -80,7 +80,7 @@ export async function stopHaproxy(directory: string): Promise<void> {
   // A hung worker would outlive its master and keep the ports.
   const processes = findMaster(`${directory}/haproxy.pid`).flatMap((master) => [master, ...listChildren(master)]);
   if (await terminateProcesses(() => processes.filter(isAlive), GRACE_MS)) return;
-  throw new NetError("busy", { tried: `stop the HAProxy of pool ${pool}`, said: "the process did not exit" });
+  throw new NetError("busy", { tried: `stop the HAProxy of pool ${pool}`, reason: "the process did not exit" });
 }
 
 function listChildren({ pid }: ProcessId): ProcessId[] {
@@ -99,11 +99,11 @@ function findMaster(pidFile: string): ProcessId[] {
 /** Stops a unit and prevents it from starting at boot. Does nothing if the unit is not installed. */
 async function disableUnit(unit: string): Promise<void> {
   if (!(await hasUnit(unit))) return;
-  const { status, said: output } = await run(["systemctl", "disable", "--now", unit]);
+  const { status, reason: output } = await run(["systemctl", "disable", "--now", unit]);
   if (status === 0) return;
   throw new NetError("unavailable", {
     tried: `disable ${unit}`,
-    said: output,
+    reason: output,
     remedy: `run \`systemctl status ${unit}\``,
   });
 }
@@ -114,7 +114,7 @@ async function hasUnit(unit: string): Promise<boolean> {
 
 /** Runs `haproxy -c`. Returns the errors, or undefined if the configuration file is valid. */
 export async function checkConfigFile(program: string, file: string): Promise<string | undefined> {
-  const { status, said: output } = await run([program, "-c", "-f", file]);
+  const { status, reason: output } = await run([program, "-c", "-f", file]);
   return status === 0 ? undefined : output;
 }
 
@@ -127,12 +127,12 @@ function extractAlerts(output: string): string {
 async function run(command: readonly string[]) {
   try {
     const { status, stderr } = await runProgram(command, { env: childEnvironment() });
-    return { status, said: extractAlerts(stderr) };
+    return { status, reason: extractAlerts(stderr) };
   } catch (cause) {
     const [program = ""] = command;
     throw new NetError("unavailable", {
       tried: `start ${program}`,
-      said: existsSync(program) ? String(cause) : "the executable does not exist",
+      reason: existsSync(program) ? String(cause) : "the executable does not exist",
       remedy: "install the haproxy package, or set l7_haproxy to the path of the executable",
       cause,
     });

@@ -67,7 +67,7 @@ export function parseCredentialsFile(content: string): Secret {
   if (user !== undefined && password !== undefined) return { basic: { user, password } };
   throw new NetError("invalid", {
     tried: "use the setting l7_marathon_credentials_file",
-    said: "the file has an unknown format",
+    reason: "the file has an unknown format",
     remedy: "write USER:PASSWORD, a DC/OS service account secret or token=TOKEN to the file",
   });
 }
@@ -75,7 +75,7 @@ export function parseCredentialsFile(content: string): Secret {
 /** Throws a NetError `invalid`, which never quotes the secret. */
 export function parseServiceAccount(secret: string): ServiceAccount {
   const toError = (reason: string): NetError =>
-    new NetError("invalid", { tried: "use the DC/OS service account", said: reason, remedy: ACCOUNT_REMEDY });
+    new NetError("invalid", { tried: "use the DC/OS service account", reason, remedy: ACCOUNT_REMEDY });
   const { uid, private_key: pem, login_endpoint: endpoint } = validateJson(SECRET, secret, toError);
   const url = URL.parse(endpoint);
   if (url === null || !/^https?:$/.test(url.protocol) || url.password !== "")
@@ -102,7 +102,7 @@ async function logIn(account: ServiceAccount, http: HttpSend, now: number, signa
   if (response.status === 200 && token !== undefined) return token;
   throw new NetError("permission", {
     tried: `log in to ${url} as ${uid}`,
-    said: response.status === 200 ? "the response has no token" : `status ${response.status}`,
+    reason: response.status === 200 ? "the response has no token" : `status ${response.status}`,
     remedy: "check that the service account exists, that its key is current, and that this node's clock is correct",
   });
 }

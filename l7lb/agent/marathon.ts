@@ -99,7 +99,7 @@ function readCredentialsFile(files: Files, path: string): Secret {
   const bytes = files.read(path, MAX_SECRET_BYTES);
   if (bytes !== undefined) return parseCredentialsFile(new TextDecoder().decode(bytes));
   const remedy = "create the file, or correct l7_marathon_credentials_file";
-  throw new NetError("not-found", { tried: `read ${path}`, said: "the file does not exist", remedy });
+  throw new NetError("not-found", { tried: `read ${path}`, reason: "the file does not exist", remedy });
 }
 
 /** Throws a NetError `invalid` if a URL is invalid. */
@@ -109,7 +109,7 @@ export function parseMarathonUrls(text: string): string[] {
     // Reject passwords, because logged error messages include the request URL.
     throw new NetError("invalid", {
       tried: "use the setting l7_marathon",
-      said: "a URL contains a password, which would appear in logs",
+      reason: "a URL contains a password, which would appear in logs",
       remedy: "write USER:PASSWORD to a file instead, and set l7_marathon_credentials_file to that file",
     });
   }
@@ -117,7 +117,7 @@ export function parseMarathonUrls(text: string): string[] {
   if (bad === undefined) return urls;
   throw new NetError("invalid", {
     tried: "use the setting l7_marathon",
-    said: `${JSON.stringify(bad)} is not an HTTP or HTTPS URL`,
+    reason: `${JSON.stringify(bad)} is not an HTTP or HTTPS URL`,
     remedy: "use a URL such as http://marathon.mesos:8080",
   });
 }

@@ -41,7 +41,7 @@ function parseListenAddress(
   if (ip !== undefined && port > 0 && port < 65_536) return { address: formatIp(ip), port };
   throw new NetError("invalid", {
     tried: `use the setting ${key}`,
-    said: `${JSON.stringify(text)} is not an IP address and port`,
+    reason: `${JSON.stringify(text)} is not an IP address and port`,
     remedy: "use a value such as 127.0.0.1:9090, or an empty value to disable the listener",
   });
 }
@@ -52,7 +52,7 @@ export function parseTrustedProxies({ l7_trusted_proxies: text, l7_proxy_protoco
   if (words.length === 0 && protocol === "on") {
     throw new NetError("invalid", {
       tried: "use the setting l7_proxy_protocol",
-      said: "l7_trusted_proxies is empty",
+      reason: "l7_trusted_proxies is empty",
       remedy: "set l7_trusted_proxies to the addresses of the proxies that send the PROXY protocol header",
     });
   }
@@ -62,7 +62,7 @@ export function parseTrustedProxies({ l7_trusted_proxies: text, l7_proxy_protoco
     if (prefix !== undefined) return formatPrefix(networkPrefix(prefix));
     throw new NetError("invalid", {
       tried: "use the setting l7_trusted_proxies",
-      said: `${JSON.stringify(word)} is not an IP address or prefix`,
+      reason: `${JSON.stringify(word)} is not an IP address or prefix`,
       remedy: "use values such as 10.0.0.7 or 10.0.0.0/24",
     });
   });

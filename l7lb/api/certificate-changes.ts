@@ -46,12 +46,12 @@ export async function revokeCertificate(
     throw explainUnmanaged(inventory, name, tried);
   if (isReplaced && entries.some(({ state }) => state === "ordering" || state === "failed")) {
     const remedy = "wait until `dcos-net certificate ls` shows the new certificate, or omit --replaced";
-    throw new NetError("busy", { tried, said: "a replacement is still pending", remedy });
+    throw new NetError("busy", { tried, reason: "a replacement is still pending", remedy });
   }
   const holders = locateKeys(inventory, entries, isReplaced);
   if (holders.size === 0) {
-    const said = "no reachable load balancer has such a certificate";
-    throw new NetError("not-found", { tried, said, remedy: "run `dcos-net certificate ls`" });
+    const reason = "no reachable load balancer has such a certificate";
+    throw new NetError("not-found", { tried, reason, remedy: "run `dcos-net certificate ls`" });
   }
   const outcomes = await Promise.allSettled(
     [...holders].map(([fingerprint, nodes]) => revokeThrough(source, nodes, name, fingerprint)),
@@ -61,9 +61,9 @@ export async function revokeCertificate(
   const generation = isReplaced || revoked.length === 0 ? undefined : await requestOrder(source, name, entries, tried);
   const failure = outcomes.find((outcome) => outcome.status === "rejected");
   if (failure !== undefined) {
-    const said = (failure.reason instanceof NetError && failure.reason.said) || messageOf(failure.reason);
+    const reason = (failure.reason instanceof NetError && failure.reason.reason) || messageOf(failure.reason);
     const remedy = `resolve the error, and repeat the command${generation === undefined ? "" : " with --replaced"}`;
-    throw new NetError("unavailable", { tried, said, remedy });
+    throw new NetError("unavailable", { tried, reason, remedy });
   }
   return { name, revoked, ...(generation !== undefined && entries.some(isInUse) && { generation }) };
 }
@@ -146,18 +146,18 @@ function explainUnmanaged(inventory: CertificateInventory, name: string, tried: 
   const supplied = findSupplied(inventory, name);
   if (supplied !== undefined) {
     const remedy = `use the CA that issued it, and replace the file on ${formatList(supplied.nodes.map((node) => node.name))}`;
-    return new NetError("conflict", { tried, said: `the certificate is the supplied file ${supplied.file}`, remedy });
+    return new NetError("conflict", { tried, reason: `the certificate is the supplied file ${supplied.file}`, remedy });
   }
   const entry = certificates.find((each) => each.name === name);
   if (entry !== undefined) {
-    const { problem: said = "no load balancer needs the certificate", remedy = "add the hostname to l7_acme_names" } =
+    const { problem: reason = "no load balancer needs the certificate", remedy = "add the hostname to l7_acme_names" } =
       entry;
-    return new NetError("conflict", { tried, said, remedy });
+    return new NetError("conflict", { tried, reason, remedy });
   }
   const balancer = silentNodes.length === 0 ? "load balancer" : "responding load balancer";
   if (!usesAcme) {
     const remedy = "run `dcos-net publish --acme letsencrypt` on the load balancers";
-    return new NetError("conflict", { tried, said: `no ${balancer} has ACME enabled`, remedy });
+    return new NetError("conflict", { tried, reason: `no ${balancer} has ACME enabled`, remedy });
   }
   const similar = findClosestMatch(
     name,
@@ -165,5 +165,5 @@ function explainUnmanaged(inventory: CertificateInventory, name: string, tried: 
   );
   const remedy =
     similar === undefined ? "run `dcos-net certificate ls` to list the hostnames" : `did you mean ${similar}?`;
-  return new NetError("not-found", { tried, said: `no ${balancer} knows this hostname`, remedy });
+  return new NetError("not-found", { tried, reason: `no ${balancer} knows this hostname`, remedy });
 }

@@ -28,7 +28,7 @@ export function update(state: WriteState, { name, body }: RouteRequest): Promise
   if (readField(body, "name") === name) return write(state, "update", body);
   throw new NetError("invalid", {
     tried: `update pool ${name}`,
-    said: "the name in the definition differs from the name in the path",
+    reason: "the name in the definition differs from the name in the path",
     remedy: "use the same name in both",
   });
 }

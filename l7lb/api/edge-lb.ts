@@ -37,7 +37,7 @@ function buildPlaceholder({ name, note = "" }: CompatibilityEntry): Route {
   const [method, path] = name.split(" ") as [Route["method"], string];
   const reject = (): never => {
     const reason = "dcos-net does not support this Edge-LB endpoint";
-    throw new NetError("unsupported", { tried: name, said: reason, remedy: note });
+    throw new NetError("unsupported", { tried: name, reason, remedy: note });
   };
   return { ...route(method, path, reject), isPlaceholder: true };
 }

@@ -68,7 +68,7 @@ export function buildL7TraceBody(api: Partial<Pick<ApiState, "facts">>, query: U
   if (url === null || url.hostname === "") {
     throw new NetError("invalid", {
       tried: "trace a request",
-      said: `${JSON.stringify(text.slice(0, 100))} is not a valid URL`,
+      reason: `${JSON.stringify(text.slice(0, 100))} is not a valid URL`,
       remedy: "use a URL such as https://shop.example/cart",
     });
   }

@@ -95,7 +95,7 @@ export function readPoolConfig(state: PlanState, name: string, caller: Caller): 
   const serving = listPoolNodes(state.facts(), name, stored).find((node) => node.state === "serving");
   throw new NetError("unavailable", {
     tried,
-    said: "this node does not serve the pool",
+    reason: "this node does not serve the pool",
     remedy: serving ? `repeat the request on node ${serving.name}` : `run \`dcos-net pool status ${name}\``,
   });
 }

@@ -107,7 +107,7 @@ export async function writePool(state: WriteState, body: unknown): Promise<Writt
   const { name } = document;
   const tried = `${action} pool ${name}`;
   const reserved = explainReservedName(state, name);
-  if (reserved !== undefined) throw new NetError("invalid", { tried, said: reserved, remedy: "choose another name" });
+  if (reserved !== undefined) throw new NetError("invalid", { tried, reason: reserved, remedy: "choose another name" });
   const difference = diffDocuments(readPrevious(state, action, name), document);
   const text = serializePool(request.pool);
   const plan = wrapShapeErrors(tried, PLACEMENT_REMEDY, () => planPool(state, name, text));
@@ -118,20 +118,20 @@ export async function writePool(state: WriteState, body: unknown): Promise<Writt
 }
 
 export function poolNotFoundError(tried: string): NetError {
-  return new NetError("not-found", { tried, said: "the pool does not exist", remedy: "see `dcos-net pool list`" });
+  return new NetError("not-found", { tried, reason: "the pool does not exist", remedy: "see `dcos-net pool list`" });
 }
 
 function review({ facts }: WriteState, pool: unknown) {
   const tried = "read the pool definition";
   if (hasHiddenText(JSON.stringify(pool))) {
     const reason = "the raw configuration is hidden, because the definition was exported with read-only access";
-    throw new NetError("invalid", { tried, said: reason, remedy: "run `dcos-net pool show` again as root" });
+    throw new NetError("invalid", { tried, reason, remedy: "run `dcos-net pool show` again as root" });
   }
   const templates = [...facts().nodes.values()].some(({ fact }) => fact.body.l7?.templates === true);
   const { document, errors, warnings, notes } = reviewDefinition(pool, { templates });
   if (document !== undefined) return { document, warnings: warnings.map(formatRemark), notes: notes.map(formatRemark) };
   const reason = errors.map(formatRemark).join("; ");
-  throw new NetError("invalid", { tried, said: reason, remedy: FIELD_REMEDY });
+  throw new NetError("invalid", { tried, reason, remedy: FIELD_REMEDY });
 }
 
 /**
@@ -143,7 +143,7 @@ function readPrevious({ pools }: WriteState, action: string, name: string): Pool
   const stored = pools().get(name)?.document;
   if (action === "create" && stored !== undefined) {
     const remedy = "use `dcos-net pool update` to change the pool";
-    throw new NetError("already-exists", { tried, said: "the pool already exists", remedy });
+    throw new NetError("already-exists", { tried, reason: "the pool already exists", remedy });
   }
   if (action !== "create" && stored === undefined) throw poolNotFoundError(tried);
   return stored === undefined ? undefined : reviewDefinition(JSON.parse(stored), { templates: true }).document;
@@ -152,7 +152,7 @@ function readPrevious({ pools }: WriteState, action: string, name: string): Pool
 function rejectConflicts(tried: string, { conflicts }: PoolPlan): void {
   if (conflicts.length === 0) return;
   const remedy = "choose another port or other nodes, or use --force to store the definition anyway";
-  throw new NetError("conflict", { tried, said: conflicts.join("; "), remedy });
+  throw new NetError("conflict", { tried, reason: conflicts.join("; "), remedy });
 }
 
 /** Omits `environmentVariables`: Edge-LB users keep private keys there, and every node stores the pools. */
@@ -162,7 +162,7 @@ export function serializePool(pool: unknown): string {
   const reason = `the definition has ${text.length} characters, but the limit is ${MAX_DOCUMENT}`;
   throw new NetError("invalid", {
     tried: "store the pool definition",
-    said: reason,
+    reason,
     remedy: "split the definition into two pools",
   });
 }
@@ -172,6 +172,6 @@ function wrapShapeErrors<T>(tried: string, remedy: string, action: () => T): T {
     return action();
   } catch (error) {
     if (!(error instanceof ShapeError)) throw error;
-    throw new NetError("invalid", { tried, said: error.message, remedy });
+    throw new NetError("invalid", { tried, reason: error.message, remedy });
   }
 }

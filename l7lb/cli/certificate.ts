@@ -60,7 +60,7 @@ To avoid that gap, run \`certificate renew\` first, and then \`certificate revok
 }
 
 function parseHostname(text: string): string {
-  return validate(hostnameSchema, text, (said) => new NetError("invalid", { tried: "read the hostname", said }));
+  return validate(hostnameSchema, text, (reason) => new NetError("invalid", { tried: "read the hostname", reason }));
 }
 
 async function list(app: App, options: ApiOptions): Promise<void> {

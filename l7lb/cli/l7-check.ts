@@ -60,7 +60,7 @@ async function check(app: App, command: Command, words: readonly string[], given
   if (marathon.length + inputs.definitions.length + inputs.errors.length === 0) {
     throw new NetError("not-found", {
       tried: `check ${paths.join(" ")}`,
-      said: "no application, pod or pool was found",
+      reason: "no application, pod or pool was found",
     });
   }
   const report = await withTemporaryDirectory((directory) =>

@@ -52,12 +52,13 @@ export function addPoolWrites(pool: Command, app: App): void {
 /** Returns the pools in a file. An export from Edge-LB can contain several. */
 function readDefinitions(file: string): unknown[] {
   const bytes = readTextFile(file === "-" ? "/dev/stdin" : file);
-  if (bytes === undefined) throw new NetError("not-found", { tried: `read ${file}`, said: "the file does not exist" });
+  if (bytes === undefined)
+    throw new NetError("not-found", { tried: `read ${file}`, reason: "the file does not exist" });
   // Standard input has no file extension, and the YAML reader also accepts JSON.
   const content = file === "-" ? parseFileContent(bytes, "standard input", "yaml") : parseFileContent(bytes, file);
   const definitions = unwrapDefinitions(content);
   if (definitions.length > 0) return definitions;
-  throw new NetError("invalid", { tried: `read ${file}`, said: "the file contains no pool" });
+  throw new NetError("invalid", { tried: `read ${file}`, reason: "the file contains no pool" });
 }
 
 async function diff(app: App, options: ApiOptions, definitions: readonly unknown[]): Promise<void> {

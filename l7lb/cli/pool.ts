@@ -118,7 +118,7 @@ async function showEndpoints(app: App, options: ApiOptions, name: string): Promi
     const remedy = `run \`dcos-net pool status ${name}\``;
     throw status === undefined && local.length + tasks.length === 0
       ? poolNotFoundError(tried)
-      : new NetError("unavailable", { tried, said: "no node has opened a port of the pool", remedy });
+      : new NetError("unavailable", { tried, reason: "no node has opened a port of the pool", remedy });
   }
   const found = [...Map.groupBy(listeners, ({ port }) => port)].map(([port, entries]) => ({
     port,

@@ -98,7 +98,7 @@ export class MarathonApi {
 
   #statusError(url: URL, status: number, isTrusted: boolean): NetError {
     const { credentials } = this.#options;
-    const failure = { tried: `GET ${url.href}`, said: `status ${status}` };
+    const failure = { tried: `GET ${url.href}`, reason: `status ${status}` };
     if (status !== 401 && status !== 403) return new NetError(status === 404 ? "not-found" : "unavailable", failure);
     if (isTrusted && status === 401) credentials.discard?.();
     const remedy = isTrusted
@@ -118,7 +118,7 @@ function parseRedirect(from: URL, location: string): URL {
   }
   throw new NetError("invalid", {
     tried: `GET ${from.href}`,
-    said: target?.protocol === "http:" ? `redirect from HTTPS to ${target.origin}` : "redirect to an invalid URL",
+    reason: target?.protocol === "http:" ? `redirect from HTTPS to ${target.origin}` : "redirect to an invalid URL",
     remedy: "configure the URL of each Marathon instance directly",
   });
 }
@@ -126,12 +126,13 @@ function parseRedirect(from: URL, location: string): URL {
 async function parseBody({ body }: HttpResponse, url: string): Promise<unknown> {
   const bytes = await readWhole(body, MAX_BYTES);
   const tried = `GET ${url}`;
-  if (bytes === undefined) throw new NetError("exhausted", { tried, said: `the response exceeds ${MAX_BYTES} bytes` });
+  if (bytes === undefined)
+    throw new NetError("exhausted", { tried, reason: `the response exceeds ${MAX_BYTES} bytes` });
   try {
     return await parseLargeJson(bytes);
   } catch {
     const remedy = "check that the URL points to Marathon";
-    throw new NetError("invalid", { tried, said: "the response is not JSON", remedy });
+    throw new NetError("invalid", { tried, reason: "the response is not JSON", remedy });
   }
 }
 
@@ -141,7 +142,7 @@ export async function readApps(api: Pick<MarathonApi, "readJson">, stop?: AbortS
   if (Array.isArray(apps)) return apps;
   throw new NetError("invalid", {
     tried: "read Marathon's applications",
-    said: "the response has no application list",
+    reason: "the response has no application list",
     remedy: "check that the URL points to Marathon",
   });
 }

@@ -156,7 +156,7 @@ export class Marathon {
     const { signal } = this.#stopController;
     const cancel = clock.schedule(SLOW_READ_MS, () => {
       const reason = `no response within ${SLOW_READ_MS / 1000} s`;
-      this.#handleFailure(new NetError("timeout", { tried: "read Marathon's applications", said: reason }));
+      this.#handleFailure(new NetError("timeout", { tried: "read Marathon's applications", reason }));
     });
     try {
       const framework = await this.#fetchFramework();
@@ -204,8 +204,8 @@ export class Marathon {
   #handleFailure(error: unknown): void {
     if (this.#stopController.signal.aborted) return;
     const { log, onChange } = this.#options;
-    const isNetError = error instanceof NetError && error.said !== undefined;
-    const problem = isNetError ? `cannot ${error.tried}: ${error.said}` : messageOf(error);
+    const isNetError = error instanceof NetError && error.reason !== undefined;
+    const problem = isNetError ? `cannot ${error.tried}: ${error.reason}` : messageOf(error);
     const remedy = (isNetError ? error.remedy : undefined) ?? DEFAULT_REMEDY;
     if (problem !== this.#problem?.problem) log.warn("Marathon's applications not read", { problem, remedy });
     const wasCurrent = this.isCurrent;

@@ -139,7 +139,7 @@ export class ProcessCertificates {
     const [tried = ""] = command.split("\n");
     throw new NetError("unavailable", {
       tried,
-      said: response.trim().slice(0, 300) || "HAProxy returned an empty response",
+      reason: response.trim().slice(0, 300) || "HAProxy returned an empty response",
     });
   }
 

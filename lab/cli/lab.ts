@@ -117,7 +117,7 @@ function addUp(lab: Command, app: App): void {
       const cluster = isStatic ? undefined : { masters, zooKeeper: zk };
       const stop = new AbortController();
       const interrupt = (by: NodeJS.Signals) =>
-        stop.abort(new NetError("unavailable", { tried: `bring up lab ${name}`, said: `stopped by ${by}` }));
+        stop.abort(new NetError("unavailable", { tried: `bring up lab ${name}`, reason: `stopped by ${by}` }));
       process.on("SIGINT", interrupt).on("SIGTERM", interrupt).on("SIGHUP", interrupt);
       const { signal } = stop;
       const context = createLabContext(app);

@@ -50,7 +50,7 @@ export async function openDBus(timeoutMs: number = REPLY_TIMEOUT_MS): Promise<DB
   let serial = 0;
   const fail = (reason: string): void => {
     for (const { reject } of waiting.values())
-      reject(new NetError("unavailable", { tried: `call a D-Bus method on ${SYSTEM_BUS}`, said: reason }));
+      reject(new NetError("unavailable", { tried: `call a D-Bus method on ${SYSTEM_BUS}`, reason }));
     waiting.clear();
   };
   const handleData = (data: Uint8Array): void => {

@@ -37,8 +37,7 @@ export function redactPasswords(text: string): string {
  * password. Throws an `invalid` NetError that does not include the password.
  */
 export function parseEnsembleUrl(text: string, rules: EnsembleUrlRules): EnsembleUrl {
-  const urlError = (reason: string) =>
-    new NetError("invalid", { tried: rules.tried, said: reason, remedy: rules.remedy });
+  const urlError = (reason: string) => new NetError("invalid", { tried: rules.tried, reason, remedy: rules.remedy });
   const parts = /^(\w+):\/\/(?:([^/]*)@)?([^/@]+)(\/[^?#]*)?$/.exec(text.trim());
   if (parts?.[1] !== rules.scheme)
     throw urlError(`the URL must have the form ${rules.scheme}://host:port,host:port/path`);

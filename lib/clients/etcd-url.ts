@@ -61,6 +61,6 @@ function parseTls(query: string): TlsOptions {
   return { ...(caFile !== "system" && { caFile }), ...(certFile && keyFile && { certFile, keyFile }) };
 }
 
-function urlError(said: string): NetError {
-  return new NetError("invalid", { tried: TRIED, said, remedy: REMEDY });
+function urlError(reason: string): NetError {
+  return new NetError("invalid", { tried: TRIED, reason, remedy: REMEDY });
 }

@@ -50,7 +50,7 @@ export class EtcdClient {
       if (tls?.[name]?.includes(`${label}-----`) === false)
         throw new NetError("invalid", {
           tried: "use TLS with etcd",
-          said: `the file ${name}= has no ${label.toLowerCase()} in PEM format`,
+          reason: `the file ${name}= has no ${label.toLowerCase()} in PEM format`,
         });
     }
     return new EtcdClient(url, tls);
@@ -70,7 +70,7 @@ export class EtcdClient {
       } catch (error) {
         if (!(error instanceof NetError) || error.code !== "unavailable") throw error;
         this.#current = (index + 1) % servers.length;
-        reasons.push(`${servers[index]}: ${error.said}`);
+        reasons.push(`${servers[index]}: ${error.reason}`);
         if (!request.isRepeatable && readString(error.cause, "code") !== "ECONNREFUSED") break;
       }
     }
@@ -125,7 +125,7 @@ export class EtcdClient {
     const reason = (failure ?? `HTTP status ${status}: ${text.trim()}`).slice(0, MAX_REASON_LENGTH);
     if (reason.includes("CommonName")) {
       const remedy = "while etcd has users, use a client certificate without a common name, and a user and password";
-      throw new NetError("permission", { tried, said: "etcd rejects the client certificate's common name", remedy });
+      throw new NetError("permission", { tried, reason: "etcd rejects the client certificate's common name", remedy });
     }
     throw etcdError(classify(reason), tried, reason);
   }
@@ -138,7 +138,7 @@ function classify(reason: string): ErrorCode {
   return reason.includes("lease not found") ? "not-found" : "unavailable";
 }
 
-function etcdError(code: ErrorCode, tried: string, said: string, cause?: unknown): NetError {
+function etcdError(code: ErrorCode, tried: string, reason: string, cause?: unknown): NetError {
   const remedy = REMEDIES[code];
-  return new NetError(code, { tried, said, cause, ...(remedy && { remedy }) });
+  return new NetError(code, { tried, reason, cause, ...(remedy && { remedy }) });
 }

@@ -137,7 +137,7 @@ export async function loadTlsFiles({ caFile, certFile, keyFile, verify = true }:
     try {
       return path === undefined ? undefined : await Bun.file(path).slice(0, MAX_TLS_FILE_BYTES).text();
     } catch (cause) {
-      throw new NetError("io", { tried: `read ${path} for TLS`, said: messageOf(cause), remedy, cause });
+      throw new NetError("io", { tried: `read ${path} for TLS`, reason: messageOf(cause), remedy, cause });
     }
   };
   const [ca, cert, key] = await Promise.all([caFile, certFile, keyFile].map(read));
@@ -155,7 +155,7 @@ export function requestError(request: Pick<HttpRequest, "method" | "url">, cause
   const tried = `${request.method} ${request.url}`;
   return new NetError("unavailable", {
     tried,
-    said: describeFailure(cause, request.url),
+    reason: describeFailure(cause, request.url),
     cause,
     ...(remedy && { remedy }),
   });

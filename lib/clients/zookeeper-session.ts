@@ -261,5 +261,5 @@ function zooKeeperError(tried: string, error: Error | Exception): NetError {
 
 function sessionError(code: ErrorCode, tried: string, reason: string, cause?: unknown): NetError {
   const remedy = "check that the ZooKeeper servers are running, have a quorum and accept the credentials";
-  return new NetError(code, { tried, said: reason, remedy, cause });
+  return new NetError(code, { tried, reason, remedy, cause });
 }

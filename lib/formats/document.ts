@@ -94,7 +94,7 @@ export function parseFileContent(content: Uint8Array | string, path: string, syn
     return readDocument(content, syntax).value;
   } catch (cause) {
     if (!(cause instanceof DocumentError)) throw cause;
-    throw new NetError("invalid", { tried: `read ${path}`, said: cause.message, cause });
+    throw new NetError("invalid", { tried: `read ${path}`, reason: cause.message, cause });
   }
 }
 
@@ -155,7 +155,7 @@ function countKeys(content: unknown): number {
 }
 
 /** Recognizes other file formats by their first line that is neither blank nor a `#` comment. */
-const OTHER_FORMATS: readonly (readonly [first: RegExp, said: string])[] = [
+const OTHER_FORMATS: readonly (readonly [first: RegExp, reason: string])[] = [
   [/^$/, "the file is empty: write {} to the file or remove it"],
   [/^</, "the file is HTML or XML, not JSON: check that you specified the right file"],
   [/^\[[\w. -]*[A-Za-z][\w. -]*\]$/, "the file is INI or TOML, not JSON: convert it to JSON"],

@@ -10,12 +10,12 @@ export interface TextPosition {
 export class DocumentError extends Error {
   readonly position: TextPosition;
   /** The message without the position. */
-  readonly said: string;
+  readonly reason: string;
 
   constructor(reason: string, position: TextPosition) {
     super(`${formatTextPosition(position)}: ${reason}`);
     this.name = "DocumentError";
-    this.said = reason;
+    this.reason = reason;
     this.position = position;
   }
 }

@@ -24,7 +24,7 @@ const MAX_QUOTED_LENGTH = 100;
 
 /** Parses a JSON object. Throws `invalid` on failure, using `what` to identify the input. */
 export function decodeObject(text: string, what: string): Readonly<Record<string, unknown>> {
-  const invalid = (said: string): NetError => new NetError("invalid", { tried: `decode ${what}`, said });
+  const invalid = (reason: string): NetError => new NetError("invalid", { tried: `decode ${what}`, reason });
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -66,7 +66,7 @@ export function required<T>(section: ConfigObject, key: string, decode: Parser<T
   if (value !== undefined) return value;
   throw new NetError("invalid", {
     tried: `read ${keyPath(section, key)}`,
-    said: "the key is missing",
+    reason: "the key is missing",
   });
 }
 
@@ -166,7 +166,7 @@ export const asMac: Parser<string> = (value, at) => {
 export function unexpectedValueError(value: unknown, at: string, expected: string): NetError {
   return new NetError("invalid", {
     tried: `read ${at}`,
-    said: `the value is ${quoteValue(value)}`,
+    reason: `the value is ${quoteValue(value)}`,
     remedy: `specify ${expected}`,
   });
 }

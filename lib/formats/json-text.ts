@@ -8,8 +8,7 @@ export function jsonSyntaxError(text: string): DocumentError {
   const errors: ParseError[] = [];
   parseTree(text, errors, { disallowComments: true, allowTrailingComma: false });
   const first = errors.toSorted((a, b) => a.offset - b.offset)[0];
-  const { said: reason, offset } =
-    first === undefined ? { said: "invalid JSON", offset: 0 } : explainError(text, first);
+  const { reason, offset } = first === undefined ? { reason: "invalid JSON", offset: 0 } : explainError(text, first);
   return new DocumentError(reason, positionAt(text, offset));
 }
 
@@ -60,16 +59,16 @@ export function findDuplicateKeyOffsets(text: string): RepeatedKey[] {
 }
 
 interface Explanation {
-  readonly said: string;
+  readonly reason: string;
   readonly offset: number;
 }
 
 function explainError(text: string, { error, offset, length }: ParseError): Explanation {
   const remaining = text.slice(offset);
   const before = text.slice(0, offset).trimEnd();
-  const explainHere = (reason: string): Explanation => ({ said: reason, offset });
+  const explainHere = (reason: string): Explanation => ({ reason, offset });
   if (before.endsWith(",") && /^\s*[\]}]/.test(remaining))
-    return { said: "trailing comma: remove it", offset: before.length - 1 };
+    return { reason: "trailing comma: remove it", offset: before.length - 1 };
   if (/^(?:\/\/|\/\*|#)/.test(remaining)) return explainHere("JSON does not allow comments: remove this comment");
   if (INVISIBLE.test(remaining.slice(0, 1)))
     return explainHere(`invisible character (${formatCodePoint(remaining)}): remove it or replace it with a space`);
@@ -81,9 +80,9 @@ function explainError(text: string, { error, offset, length }: ParseError): Expl
     return explainHere(`enclose the key ${word} in double quotes`);
   switch (printParseErrorCode(error)) {
     case "CommaExpected":
-      return { said: "missing comma after this value", offset: before.length - 1 };
+      return { reason: "missing comma after this value", offset: before.length - 1 };
     case "ColonExpected":
-      return { said: "missing colon after this key", offset: before.length - 1 };
+      return { reason: "missing colon after this key", offset: before.length - 1 };
     case "CloseBraceExpected":
     case "CloseBracketExpected":
     case "UnexpectedEndOfComment":

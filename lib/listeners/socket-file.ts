@@ -28,7 +28,7 @@ export function listenAt<Server extends { stop(closeActive: boolean): unknown }>
     renameSync(temporary, path);
   } catch (error) {
     server?.stop(true);
-    throw new NetError("io", { tried: `listen on ${path}`, said: messageOf(error), cause: error });
+    throw new NetError("io", { tried: `listen on ${path}`, reason: messageOf(error), cause: error });
   } finally {
     process.umask(umask);
   }

@@ -55,7 +55,7 @@ export function parseBindingTarget(text: string): string {
   if (range !== undefined) {
     if (isNetwork(range)) return formatPrefix(range);
     const remedy = `use ${formatPrefix(networkPrefix(range))}, or omit the prefix length to bind one address`;
-    throw new NetError("invalid", { tried, said: "the subnet has host bits set", remedy });
+    throw new NetError("invalid", { tried, reason: "the subnet has host bits set", remedy });
   }
   if (/^:[1-9]\d{0,4}$/.test(text) && Number(text.slice(1)) <= 65_535) return text;
   const name = text.toLowerCase().replace(/\.$/, "");
@@ -63,7 +63,7 @@ export function parseBindingTarget(text: string): string {
   if (name.length <= MAX_HOSTNAME && HOSTNAME.test(name) && !/(?:^|\.)[\d-]+$/.test(name)) return name;
   throw new NetError("invalid", {
     tried,
-    said: "the value is not an address, a subnet, an ASCII hostname or a service port",
+    reason: "the value is not an address, a subnet, an ASCII hostname or a service port",
     remedy: "use a value such as 10.1.2.3, 10.1.2.0/24, shop.example.com, shop.example.com/api, *.example.com or :5432",
   });
 }

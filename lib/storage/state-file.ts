@@ -28,8 +28,8 @@ export class StateFile<T> {
 
   /** Throws a NetError `invalid` with the suggested fix if the content is damaged. */
   read(remedy: string): T | undefined {
-    return this.readOr((said) => {
-      throw new NetError("invalid", { tried: `read ${this.path}`, said, remedy });
+    return this.readOr((reason) => {
+      throw new NetError("invalid", { tried: `read ${this.path}`, reason, remedy });
     });
   }
 

@@ -107,7 +107,7 @@ function isCode(error: unknown, code: string): boolean {
 }
 
 function invalidFileError(path: string, reason: string, remedy: string): NetError {
-  return new NetError("invalid", { tried: `read ${path}`, said: reason, remedy });
+  return new NetError("invalid", { tried: `read ${path}`, reason, remedy });
 }
 
 function systemError(path: string, cause: unknown): NetError {
@@ -115,7 +115,7 @@ function systemError(path: string, cause: unknown): NetError {
   const isDenied = errno === "EACCES" || errno === "EPERM";
   return new NetError(isDenied ? "permission" : "io", {
     tried: `read ${path}`,
-    said: isDenied ? "permission denied" : errno,
+    reason: isDenied ? "permission denied" : errno,
     errno,
     cause,
   });

@@ -23,14 +23,14 @@ export const CHECKS: SettingChecks = {
     validate({ definition }, { vxlan_port: port }, tried) {
       const encryption = definition.get(encryptionKind, ENCRYPTION_KEY);
       if (encryption?.port === port && encryption.mode !== "off")
-        throw new NetError("conflict", { tried, said: "WireGuard uses this port", remedy: "choose another port" });
+        throw new NetError("conflict", { tried, reason: "WireGuard uses this port", remedy: "choose another port" });
     },
     findHostProblem: (host, next) => findMigrationProblem("vxlan_port", next) ?? findPortProblem(host, next.vxlan_port),
   },
   overlay_mtu: {
     validate(_, { overlay_mtu: mtu }, tried) {
-      const said = `the MTU must be at least ${MIN_MTU}, or 0 to derive it from the link`;
-      if (mtu !== 0 && mtu < MIN_MTU) throw new NetError("invalid", { tried, said });
+      const reason = `the MTU must be at least ${MIN_MTU}, or 0 to derive it from the link`;
+      if (mtu !== 0 && mtu < MIN_MTU) throw new NetError("invalid", { tried, reason });
     },
     listSideEffects(source, { overlay_mtu: mtu }) {
       if (mtu === 0 || mtu >= MIN_MTU_IPV6) return [];

@@ -11,7 +11,7 @@ export interface OwnOverlayState {
   readonly metrics: Readonly<OverlayMetrics>;
   readonly loop: ControllerStatus;
   /** The error and suggested fix if the last reconciliation pass failed. */
-  readonly failure?: { readonly said: string; readonly remedy?: string };
+  readonly failure?: { readonly reason: string; readonly remedy?: string };
   /** Conflicts, and parts of the overlay definition that this node cannot apply. */
   readonly warnings: readonly string[];
   /** Recent drift repairs, newest first. */

@@ -85,7 +85,7 @@ function requireMaster(state: ApiState, tried: string): MasterReport {
   const names = masters.map(({ fact }) => `${fact.body.name} (${fact.body.addresses[0]})`);
   throw new NetError("not-found", {
     tried,
-    said: "this node is not a master",
+    reason: "this node is not a master",
     remedy: names.length === 0 ? "retry on a master (none discovered yet)" : `retry on a master: ${formatNames(names)}`,
   });
 }
@@ -107,7 +107,7 @@ function notLeaderError(state: ApiState, tried: string, problem: string | undefi
   const noLeader = problem === undefined ? "the overlay has no leader" : `this master cannot lead: ${problem}`;
   return new NetError("unavailable", {
     tried,
-    said: leader === undefined ? noLeader : `the overlay leader is ${leader.name}, not this master`,
+    reason: leader === undefined ? noLeader : `the overlay leader is ${leader.name}, not this master`,
     remedy: leader === undefined ? "retry after a leader is elected" : `retry on ${leader.name} (${leader.address})`,
   });
 }

@@ -24,7 +24,11 @@ export async function findOverlayAddress(app: App, options: ApiOptions, name: st
     // A word that is no address has always been a usage error.
     if (!(error instanceof NetError) || error.code !== "not-found") throw error;
     const { remedy } = error;
-    throw new UsageError("invalid", { tried, said: "not an address or a workload's name", ...(remedy && { remedy }) });
+    throw new UsageError("invalid", {
+      tried,
+      reason: "not an address or a workload's name",
+      ...(remedy && { remedy }),
+    });
   });
   const replicas = prefer(found, (each) => isReachable(each) && each.state !== "terminal");
   if (replicas.length > 1) throw toCliError(ambiguousError(name, replicas.map(formatInstance)));
@@ -32,7 +36,7 @@ export async function findOverlayAddress(app: App, options: ApiOptions, name: st
   const [first, ...others] = addresses.map(({ address }) => address);
   if (first === undefined) {
     const remedy = "run `dcos-net trace` with this name";
-    throw new NetError("not-found", { tried, said: "the workload has no address on an overlay", remedy });
+    throw new NetError("not-found", { tried, reason: "the workload has no address on an overlay", remedy });
   }
   if (others.length > 0) app.out.note(`note: explaining ${first}; the workload also has ${formatList(others)}`);
   return parseIp(first);

@@ -60,7 +60,7 @@ export function addNetwork(program: Command, app: App): void {
       if ([...SPEC_OPTIONS, "open" as const].some((key) => options[key] !== undefined))
         return change(app, "update", name, options);
       const remedy = "see `dcos-net network update --help`";
-      throw new UsageError("invalid", { tried: "update the network", said: "no change was specified", remedy });
+      throw new UsageError("invalid", { tried: "update the network", reason: "no change was specified", remedy });
     });
   withApi(network.command("rm"))
     .description("remove a network from all nodes; fails if containers are attached")
@@ -81,7 +81,7 @@ async function listNetworks(app: App, options: ApiOptions): Promise<void> {
 async function inspectNetwork(app: App, name: string, options: ApiOptions): Promise<void> {
   const problem = overlayNameProblem(name);
   if (problem !== undefined)
-    throw new UsageError("invalid", { tried: "inspect the network", said: `the name ${problem}` });
+    throw new UsageError("invalid", { tried: "inspect the network", reason: `the name ${problem}` });
   const details = (await queryAgent(app, options, `/v1/networks/${encodeURIComponent(name)}`)) as NetworkDetails;
   show(app.out, options.json === true, details, formatDetails);
 }

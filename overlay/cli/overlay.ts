@@ -15,6 +15,7 @@ import { overlayScopeOf } from "../../cluster/networks/scope.ts";
 import { bridgeName, overlayRange } from "../../cluster/networks/subnet.ts";
 import { clusterFromAgentFacts, loadSavedCluster } from "../../cluster/saved/cluster.ts";
 import { readCluster } from "../../cluster/static/nodes.ts";
+import { parseFact } from "../../facts/codec.ts";
 import type { Fact, FactKind, FactOf } from "../../facts/fact.ts";
 import { describeOperation } from "../../kernel/netlink/encode.ts";
 import { formatIp, formatPrefix, type Ip } from "../../lib/address.ts";
@@ -74,7 +75,7 @@ async function loadView(app: App, options: Options): Promise<TraceInput> {
 /** Fetches the current facts. Returns undefined if the agent is unreachable; the caller then uses the saved view. */
 async function fetchFacts(app: App): Promise<readonly Fact[] | undefined> {
   const fetchKind = <K extends FactKind>(kind: K): Promise<FactOf<K>[]> =>
-    queryAgentPages(app, {}, "/v1/facts", { kind }, (page: FactPage<FactOf<K>>) => page.facts);
+    queryAgentPages(app, {}, "/v1/facts", { kind }, (page: FactPage) => page.facts.map(parseFact) as FactOf<K>[]);
   try {
     const [nodes, assignments] = await Promise.all([fetchKind("node"), fetchKind("assignment")]);
     // The workloads matter only because they show which node has a static address.

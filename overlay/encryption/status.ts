@@ -121,7 +121,7 @@ export function requireReadyForRequired(status: EncryptionStatus, tried: string)
     MAX_OBSTACLES_SHOWN,
   );
   const remedy = "run `dcos-net encryption set required`, which passes through the mode preferred";
-  throw new NetError("conflict", { tried, said: `these nodes have no tunnel key yet: ${names.join(", ")}`, remedy });
+  throw new NetError("conflict", { tried, reason: `these nodes have no tunnel key yet: ${names.join(", ")}`, remedy });
 }
 
 /** Throws a NetError that names the nodes that prevent the mode `required`. */
@@ -134,7 +134,7 @@ export function requireNoObstacles({ nodes }: EncryptionStatus, tried: string, o
   const join = (texts: readonly string[]) => truncateList([...new Set(texts)], MAX_OBSTACLES_SHOWN).join("; ");
   throw new NetError("conflict", {
     tried,
-    said: `nodes would be cut off: ${join(shown.map(({ cause }) => cause))}`,
+    reason: `nodes would be cut off: ${join(shown.map(({ cause }) => cause))}`,
     remedy: join(shown.map(({ remedy }) => remedy)),
   });
 }
@@ -145,7 +145,7 @@ export function requireNoNat({ nodes }: EncryptionStatus, tried: string): void {
   if (names.length === 0) return;
   throw new NetError("conflict", {
     tried,
-    said: `VXLAN cannot reach the nodes behind NAT: ${formatList(names, MAX_OBSTACLES_SHOWN)}`,
+    reason: `VXLAN cannot reach the nodes behind NAT: ${formatList(names, MAX_OBSTACLES_SHOWN)}`,
     remedy: "run `dcos-net leave` on those nodes first, or `dcos-net node forget NODE` if a host no longer exists",
   });
 }

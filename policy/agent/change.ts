@@ -84,10 +84,10 @@ export async function reviewPolicies(
   const run = <T>(steps: Iterator<unknown, T>): Promise<T> => {
     const next = (): IteratorResult<unknown, T> => {
       if (clock.monotonic() <= deadline) return steps.next();
-      const said = `the tests took longer than ${REVIEW_LIMIT_MS / 1000} s`;
+      const reason = `the tests took longer than ${REVIEW_LIMIT_MS / 1000} s`;
       throw new NetError("timeout", {
         tried: "test the policies",
-        said,
+        reason,
         remedy: "nothing was changed; use fewer tests",
       });
     };
@@ -141,7 +141,7 @@ function* parseAll(documents: readonly unknown[]): Generator<void, Policy[]> {
       policies.set(policy.name, policy);
     } catch (error) {
       if (!(error instanceof PolicyError)) throw error;
-      throw new NetError("invalid", { tried: TRIED, said: `apply[${index}]: ${error.message}` });
+      throw new NetError("invalid", { tried: TRIED, reason: `apply[${index}]: ${error.message}` });
     }
     yield;
   }
@@ -151,8 +151,8 @@ function* parseAll(documents: readonly unknown[]): Generator<void, Policy[]> {
 function requireAllPolicies(source: ClusterSource): void {
   requireSynced(source, TRIED);
   if (source.definition.storage.unrecoveredFile() === undefined) return;
-  const said = "this node's copy of the cluster definition is damaged";
-  throw new NetError("unavailable", { tried: TRIED, said, remedy: "follow `dcos-net status`, or use another node" });
+  const reason = "this node's copy of the cluster definition is damaged";
+  throw new NetError("unavailable", { tried: TRIED, reason, remedy: "follow `dcos-net status`, or use another node" });
 }
 
 interface Plan {
@@ -186,7 +186,7 @@ function planChange(store: PolicyStore, applied: readonly Policy[], request: Pol
 }
 
 function listRemovals(stored: readonly string[], applied: ReadonlySet<string>, request: PolicyRequest): string[] {
-  const invalid = (said: string): NetError => new NetError("invalid", { tried: TRIED, said });
+  const invalid = (reason: string): NetError => new NetError("invalid", { tried: TRIED, reason });
   if (applied.size === 0 && request.prune) throw invalid("prune needs at least one policy to apply");
   if (applied.size + request.remove.length === 0) throw invalid("the request names no policy");
   const known = new Set(stored);
@@ -202,8 +202,12 @@ function requirePassed(tests: readonly TestResult[]): void {
   const [first] = failed;
   if (first === undefined) return;
   const example = `test ${first.index + 1} of policy ${first.policy}: ${first.failure}`;
-  const said = `${formatCount(failed.length, "test")} would fail, starting with ${example}`;
-  throw new NetError("conflict", { tried: TRIED, said, remedy: "correct the rules or the tests; nothing was changed" });
+  const reason = `${formatCount(failed.length, "test")} would fail, starting with ${example}`;
+  throw new NetError("conflict", {
+    tried: TRIED,
+    reason,
+    remedy: "correct the rules or the tests; nothing was changed",
+  });
 }
 
 /** A workload that escapes one policy must not keep the others from being changed. */
@@ -211,7 +215,7 @@ function requireEnforceable(escapes: readonly Escape[], applied: readonly Policy
   const first = escapes.find(({ policy }) => applied.some(({ name }) => name === policy));
   if (first === undefined) return;
   const remedy = `${ESCAPE_REMEDY}; nothing was changed`;
-  throw new NetError("conflict", { tried: TRIED, said: formatEscape(first), remedy });
+  throw new NetError("conflict", { tried: TRIED, reason: formatEscape(first), remedy });
 }
 
 export function toTopology(cluster: Cluster | undefined, config: ChangeContext["config"]): TestTopology {

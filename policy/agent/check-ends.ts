@@ -105,12 +105,12 @@ function selectService(directory: Directory, word: string, workloads: readonly W
   const quoted = JSON.stringify(word.slice(0, MAX_QUOTED_LENGTH));
   const tried = "check the connection";
   if (workloads.length > 0) {
-    const said = `${quoted} has no address on an overlay, so policies cannot select it`;
-    throw new NetError("not-found", { tried, said, remedy: "specify an address from `dcos-net ps`" });
+    const reason = `${quoted} has no address on an overlay, so policies cannot select it`;
+    throw new NetError("not-found", { tried, reason, remedy: "specify an address from `dcos-net ps`" });
   }
   const { remedy } = unknownWorkloadError(directory.state.facts().inventory, word);
-  const said = `${quoted} is not a known task, container, ${kinds}`;
-  throw new NetError("not-found", { tried, said, ...(remedy !== undefined && { remedy }) });
+  const reason = `${quoted} is not a known task, container, ${kinds}`;
+  throw new NetError("not-found", { tried, reason, ...(remedy !== undefined && { remedy }) });
 }
 
 function listParties(directory: Directory, workloads: readonly Workload[], role: Role): Party[] {

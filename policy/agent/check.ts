@@ -44,7 +44,7 @@ export async function checkConnection(context: CheckContext, query: CheckQuery):
   await forEachSliced(pairs, ({ client, target }) => paths.push(...checkPair(context, client, target)));
   if (paths.length === 0) {
     const problem = "name" in port ? `${query.to} has no port ${query.port}, or ` : "";
-    throw new NetError("not-found", { tried: TRIED, said: `${problem}the two ends have no common address family` });
+    throw new NetError("not-found", { tried: TRIED, reason: `${problem}the two ends have no common address family` });
   }
   const allowed = paths.filter((path) => path.allowed).length;
   const otherServices = [
@@ -99,7 +99,7 @@ function parsePort(text: string): ProbedPort {
   try {
     return readProbedPort(/^\d+$/.test(text) ? `tcp/${text}` : text, []);
   } catch (error) {
-    throw error instanceof PolicyError ? new NetError("invalid", { tried: TRIED, said: error.message }) : error;
+    throw error instanceof PolicyError ? new NetError("invalid", { tried: TRIED, reason: error.message }) : error;
   }
 }
 

@@ -84,7 +84,7 @@ export const policyEngineFeature: Feature<RunningPolicies> = {
 function staticClusterError(): NetError {
   return new NetError("unsupported", {
     tried: "use network policies",
-    said: "the nodes of a static cluster share neither policies nor tasks",
+    reason: "the nodes of a static cluster share neither policies nor tasks",
     remedy: "create the cluster with `dcos-net init` and `dcos-net join`, or use isolated overlays",
   });
 }

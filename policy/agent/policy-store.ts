@@ -72,10 +72,10 @@ export class PolicyStore {
     for (const name of remove) all.delete(name);
     const [tried, remedy] = ["store the policies", "remove or combine policies; nothing was changed"];
     if (all.size > POLICY_LIMIT.policies)
-      throw new NetError("exhausted", { tried, said: `the limit is ${POLICY_LIMIT.policies} policies`, remedy });
+      throw new NetError("exhausted", { tried, reason: `the limit is ${POLICY_LIMIT.policies} policies`, remedy });
     const text = Buffer.from([...all.values()].join());
     if (text.length > MAX_TOTAL_BYTES || gzipSync(text).length > MAX_COMPRESSED_BYTES)
-      throw new NetError("exhausted", { tried, said: "the policies exceed the total size limit", remedy });
+      throw new NetError("exhausted", { tried, reason: "the policies exceed the total size limit", remedy });
     return written;
   }
 

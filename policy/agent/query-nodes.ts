@@ -36,7 +36,7 @@ export async function queryNodes<G extends Gap, Node extends QueriedNode<G>>(
   const deadline = clock.monotonic() + limitMs;
   const describeFailure = (error: unknown): G | NoResponse => {
     if (!(error instanceof NetError)) return { state: "no-response", cause: messageOf(error) };
-    return error.code === "unsupported" ? unsupported : { state: "no-response", cause: error.said ?? error.message };
+    return error.code === "unsupported" ? unsupported : { state: "no-response", cause: error.reason ?? error.message };
   };
   const late = { state: "no-response", cause: "other nodes used up the time limit" } as const;
   const incomplete: ((G | NoResponse) & Pick<Node, "id" | "name">)[] = [];

@@ -26,7 +26,7 @@ export function policyRoutes(state: ApiState): Route[] {
     get("/v1/policy/check", async ({ query }) => {
       const { from, to, port } = readQuery(query, ["from", "to", "port"]);
       if (!from || !to || !port) {
-        throw new NetError("invalid", { tried: "check the connection", said: "from, to and port are required" });
+        throw new NetError("invalid", { tried: "check the connection", reason: "from, to and port are required" });
       }
       return ok(await (await POLICY_STATE.get(state).load()).check({ from, to, port }));
     }),
@@ -48,5 +48,5 @@ function readPolicyRequest(body: unknown): PolicyRequest {
   const [ignored] = listIgnoredFields(body);
   if (ignored === undefined || !request.prune || request.apply.length > 0) return request;
   const remedy = "put the policies in apply, or omit the field to remove all policies";
-  throw new NetError("invalid", { tried, said: `${ignored}: unknown field (did you mean apply?)`, remedy });
+  throw new NetError("invalid", { tried, reason: `${ignored}: unknown field (did you mean apply?)`, remedy });
 }

@@ -242,6 +242,6 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
 }
 
 function notSyncedError(): NetError {
-  const said = "this node has not completed its initial sync with the cluster";
-  return new NetError("unavailable", { tried: "read the policies", said, remedy: "try again in a few seconds" });
+  const reason = "this node has not completed its initial sync with the cluster";
+  return new NetError("unavailable", { tried: "read the policies", reason, remedy: "try again in a few seconds" });
 }

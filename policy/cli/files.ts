@@ -45,14 +45,14 @@ export function readPolicyFiles(paths: readonly string[], note: (text: string) =
       }
     }
     if (policies.size > POLICY_LIMIT.policies) {
-      throw new NetError("invalid", { tried: TRIED, said: `the limit is ${POLICY_LIMIT.policies} policies` });
+      throw new NetError("invalid", { tried: TRIED, reason: `the limit is ${POLICY_LIMIT.policies} policies` });
     }
   }
   if (errors.length === 0) return policies;
   const lines = errors.length === 1 ? errors : [`${errors.length} errors`, ...truncateList(errors, MAX_ERRORS_SHOWN)];
   throw new NetError("invalid", {
     tried: TRIED,
-    said: lines.join("\n  "),
+    reason: lines.join("\n  "),
     ...(errors.some((error) => error.endsWith(NO_POLICY)) && { remedy: EXAMPLE_HINT }),
   });
 }
@@ -69,7 +69,7 @@ function listFiles(path: string, note: (text: string) => void): string[] {
   if (files.length > 0) return files;
   throw new NetError("not-found", {
     tried: `read ${path}`,
-    said: "the directory has no .yaml, .yml or .json file",
+    reason: "the directory has no .yaml, .yml or .json file",
     remedy: EXAMPLE_HINT,
   });
 }
@@ -78,7 +78,7 @@ function readFile(file: string, name: string, errors: string[]): StreamDocument[
   // Standard input can be a terminal or a socket, which cannot be opened as a file.
   const content = file === "-" ? readAll(0, name, MAX_FILE_BYTES) : readTextFile(file, MAX_FILE_BYTES);
   if (content === undefined)
-    throw new NetError("not-found", { tried: `read ${file}`, said: "the file does not exist", remedy: EXAMPLE_HINT });
+    throw new NetError("not-found", { tried: `read ${file}`, reason: "the file does not exist", remedy: EXAMPLE_HINT });
   try {
     const documents = readDocuments(content).flatMap(splitList);
     if (documents.length === 0) errors.push(`${name}, line 1, column 1: ${NO_POLICY}`);

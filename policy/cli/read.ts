@@ -101,7 +101,7 @@ async function reviewOffline(policies: readonly Policy[]): Promise<PolicyReview>
   if (policies.length === 0) {
     throw new UsageError("invalid", {
       tried: "test the policies",
-      said: "--offline needs at least one file",
+      reason: "--offline needs at least one file",
       remedy: EXAMPLE_HINT,
     });
   }

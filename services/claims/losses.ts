@@ -52,7 +52,7 @@ export function requireTransfer(losses: readonly Loss[], binding: Binding, tried
   const advice = suggestGroup(binding.frameworks, rivals) ?? suggestNarrowing(harmful, binding.target);
   throw new NetError("conflict", {
     tried,
-    said: `${formatList(formatLosses(harmful))}; ${consequence}`,
+    reason: `${formatList(formatLosses(harmful))}; ${consequence}`,
     remedy: `nothing was changed, but --force would apply the change; ${advice}`,
   });
 }

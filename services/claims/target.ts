@@ -13,7 +13,7 @@ export function parseTarget(text: string): string {
   if (host !== undefined && !isClusterName(host)) return toRouteClaim({ host, path }, "").name;
   throw new NetError("invalid", {
     tried: `use ${JSON.stringify(text.slice(0, 100))} in a binding`,
-    said: "the value is not the hostname and the path of a route",
+    reason: "the value is not the hostname and the path of a route",
     remedy: "use a value such as shop.example.com/api, without a scheme, a port or a query",
   });
 }

@@ -9,8 +9,8 @@ import { forEachSliced } from "../../lib/scheduling/time-slice.ts";
 export const COUNTING = "count the connections to drained tasks";
 
 /** A count is useless while new connections can still arrive, so the counting functions throw this error instead. */
-export function uncountableError(said: string): NetError {
-  return new NetError("unavailable", { tried: COUNTING, said });
+export function uncountableError(reason: string): NetError {
+  return new NetError("unavailable", { tried: COUNTING, reason });
 }
 
 /** A drained node, or the keys of drained tasks. */

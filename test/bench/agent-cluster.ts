@@ -237,9 +237,9 @@ function nodeBody({ id, address }: Machine, isMaster: boolean): NodeBody {
     name: `${id}.example`,
     role: isMaster ? "master" : "agent",
     addresses: [address],
-    wish: defaultAllocationRequest("agent"),
+    allocationRequest: defaultAllocationRequest("agent"),
     versions: { "dcos-net": "0.1.0", linux: "6.1.0" },
-    speaks: { agents: [id], ...(isMaster ? { overlayEpoch: EPOCH } : {}) },
+    authority: { agents: [id], ...(isMaster ? { overlayEpoch: EPOCH } : {}) },
   };
 }
 

@@ -42,7 +42,7 @@ export class FakeFailures {
       return action();
     } catch (error) {
       if (!(error instanceof KernelRefusal)) throw error;
-      const details = { tried: tried(), said: error.said };
+      const details = { tried: tried(), reason: error.reason };
       throw error.errno === "" ? new NetError("kernel", details) : namedErrnoError(error.errno, details);
     }
   }

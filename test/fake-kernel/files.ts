@@ -145,7 +145,7 @@ export class FakeDisk {
     const file = this.#find(path);
     if (file === undefined || isDirectory(file)) return undefined;
     if (file.content.length <= limit) return file.content.slice();
-    throw new NetError("invalid", { tried: `read ${path}`, said: `the content is larger than ${limit} bytes` });
+    throw new NetError("invalid", { tried: `read ${path}`, reason: `the content is larger than ${limit} bytes` });
   }
 
   #stat(path: string): FileStat | undefined {
@@ -171,7 +171,7 @@ export class FakeDisk {
   #lock(path: string, part = ""): FileLock {
     const name = `${path} ${part}`;
     if (this.#locks.has(name))
-      throw new NetError("busy", { tried: `lock ${path}`, said: "another process holds the lock" });
+      throw new NetError("busy", { tried: `lock ${path}`, reason: "another process holds the lock" });
     if (this.#find(path) === undefined) this.#put(path, this.#newFile(undefined, new Uint8Array(0)));
     this.#locks.add(name);
     return { release: () => void this.#locks.delete(name) };

@@ -77,7 +77,7 @@ export class FakeIpvs {
 
   private demand(): void {
     if (this.schedulers.length > 0) return;
-    throw namedErrnoError("EOPNOTSUPP", { tried: "use IPVS", said: "the kernel does not support this family" });
+    throw namedErrnoError("EOPNOTSUPP", { tried: "use IPVS", reason: "the kernel does not support this family" });
   }
 
   private check(service: IpvsService): void {

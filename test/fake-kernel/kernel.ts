@@ -225,7 +225,7 @@ export class FakeKernel implements Kernel {
     const present = this.sysctl(path);
     if (present === undefined) {
       const reason = "the kernel has no such sysctl";
-      throw new NetError("unsupported", { tried: tried(), said: reason, errno: "ENOENT" });
+      throw new NetError("unsupported", { tried: tried(), reason, errno: "ENOENT" });
     }
     if (present === value) return;
     this.failures.perform("sysctl", tried, () => {

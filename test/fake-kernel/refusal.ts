@@ -5,8 +5,8 @@
 export class KernelRefusal extends Error {
   constructor(
     readonly errno: string,
-    readonly said = "",
+    readonly reason = "",
   ) {
-    super(`${errno} ${said}`);
+    super(`${errno} ${reason}`);
   }
 }

@@ -62,7 +62,7 @@ export function refuses(kernel: Kernel, operation: Operation, errno: string): vo
   if (!(error instanceof NetError)) return;
   expect(error.errno, error.message).to.equal(errno);
   expect(error.tried).to.equal(describeOperation(operation));
-  expect(error.said).to.include(errno);
+  expect(error.reason).to.include(errno);
   expect(snapshot(kernel)).to.deep.equal(before);
 }
 

@@ -19,7 +19,7 @@ function nftRefuses({ nftables }: Kernel, commands: readonly string[], errno: st
   expect(error, commands.join("; ")).to.be.instanceOf(NetError);
   if (!(error instanceof NetError)) return;
   expect(error.errno, error.message).to.equal(errno);
-  expect(error.said).to.not.equal(undefined);
+  expect(error.reason).to.not.equal(undefined);
   expect(nftables.table("inet", "t")).to.equal(before);
 }
 

@@ -93,7 +93,7 @@ describe("Debian's host-local and dcos-net IPAM sharing a lease directory", () =
     reference("ADD", "a");
     allocateWithDcosNet("b");
     const refused = (id: string, ...requested: string[]) =>
-      netErrorOf(() => allocate(scratch.store(), sets, eth0(id), requested.map(parseIp))).said;
+      netErrorOf(() => allocate(scratch.store(), sets, eth0(id), requested.map(parseIp))).reason;
     expect(refused("a")).to.equal(reference("ADD", "a"));
     expect(refused("b")).to.equal(reference("ADD", "b"));
     for (const requested of ["10.0.0.1", "10.0.0.2", "10.0.0.99", "192.0.2.1"]) {
@@ -106,7 +106,7 @@ describe("Debian's host-local and dcos-net IPAM sharing a lease directory", () =
       turn % 2 === 0 ? allocateWithDcosNet(`c${turn}`) : reference("ADD", `c${turn}`),
     );
     expect(new Set(given.flat()).size).to.equal(16);
-    const output = netErrorOf(() => allocateWithDcosNet("late")).said;
+    const output = netErrorOf(() => allocateWithDcosNet("late")).reason;
     expect(output?.startsWith(String(reference("ADD", "late")))).to.equal(true);
   });
 

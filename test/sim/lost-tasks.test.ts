@@ -46,7 +46,12 @@ describe("tasks on a failed node in a simulated cluster", () => {
         publisher.workloads.putTask(keyOfTask(body), body);
       }
       const own = { name: host.name, role: "agent", addresses: [addressOf(host)] } as const;
-      const body = { ...own, wish: defaultAllocationRequest("agent"), versions: {}, speaks: { agents: [] } };
+      const body = {
+        ...own,
+        allocationRequest: defaultAllocationRequest("agent"),
+        versions: {},
+        authority: { agents: [] },
+      };
       publisher.put({ kind: "node", key: host.name, body });
       publisher.flush();
     };

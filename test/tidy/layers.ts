@@ -57,7 +57,7 @@ const CONVERTER =
   /^history\/previous-release\/(?:facts|forwarding|gossip|group-label|peers|records|release|traffic)\.ts$/;
 /** Features call these readers for stored data that no numbered migration can convert. */
 const STORED_DATA_READERS =
-  /^history\/migrations\/(?:certificates|cni|compose|container-facts|dcos-journal|leftover-tables|object-facts|podman|records)\.ts$/;
+  /^history\/migrations\/(?:certificates|cni|compose|\w+-facts|dcos-journal|leftover-tables|podman|records)\.ts$/;
 
 const WIRING = /\/(?:agent|api|cli)\//;
 const APPLICATION =
@@ -143,7 +143,7 @@ const CONTAINER_TABLES = new RegExp(
   ].join("|"),
 );
 
-const FACT_READERS = /^(?:facts\/|cluster\/|inventory\/merged\/|agent\/http\/facts\.ts$)/;
+const FACT_READERS = /^(?:facts\/|cluster\/|history\/|inventory\/merged\/|agent\/http\/facts\.ts$)/;
 
 export function checkInventoryReaders(files: readonly SourceFile[]): string[] {
   return files

@@ -265,7 +265,7 @@ function* describeNodeChanges(before: NodeView, after: NodeView): Generator<read
     yield [`moved from ${previous.addresses[0]} to ${current.addresses[0]}`, "ok"];
   const [oldVersion, newVersion] = [previous.versions["dcos-net"], current.versions["dcos-net"]];
   if (oldVersion !== newVersion) yield [`version changed from ${oldVersion} to ${newVersion}`, "ok"];
-  if ((current.speaks.overlayEpoch ?? 0) > (previous.speaks.overlayEpoch ?? 0))
+  if ((current.authority.overlayEpoch ?? 0) > (previous.authority.overlayEpoch ?? 0))
     yield ["became the overlay leader", "ok"];
 }
 

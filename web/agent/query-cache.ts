@@ -77,7 +77,7 @@ export class QueryCache {
       entry.result = { value };
       pause = pauseMs(value, this.#clock.monotonic() - start);
     } catch (error) {
-      entry.result = { error: (error instanceof NetError && error.said) || messageOf(error) };
+      entry.result = { error: (error instanceof NetError && error.reason) || messageOf(error) };
     }
     entry.isRunning = false;
     entry.dueAt = this.#clock.monotonic() + Math.max(MIN_PAUSE_MS, pause);

@@ -58,7 +58,7 @@ async function serveAsset({ name, query, acceptsGzip }: RouteRequest): Promise<R
   const file = PAGE_FILES.get(name);
   if (file === undefined) {
     const reason = "no such file";
-    throw new NetError("not-found", { tried: "load a web UI asset", said: reason, remedy: "open /ui/" });
+    throw new NetError("not-found", { tried: "load a web UI asset", reason, remedy: "open /ui/" });
   }
   const compressed = Bun.file(file.path);
   const headers = { "Content-Security-Policy": POLICY, "Referrer-Policy": "no-referrer", Vary: "Accept-Encoding" };

@@ -51,7 +51,7 @@ export async function buildViewBody(state: ApiState, { name, query, caller }: Ro
   releaseUnusedWorkloadIndex(state);
   if (Object.hasOwn(VIEWS, name)) return VIEWS[name as keyof Views](state, query, caller);
   const remedy = `use one of ${Object.keys(VIEWS).join(", ")}`;
-  throw new NetError("not-found", { tried: "load a web UI view", said: "no such view", remedy });
+  throw new NetError("not-found", { tried: "load a web UI view", reason: "no such view", remedy });
 }
 
 const MAX_UNIX_SECONDS = 8_640_000_000;

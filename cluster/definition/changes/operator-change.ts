@@ -94,7 +94,7 @@ export class OperatorChange {
     const own = voters.has(definition.self) ? "including itself" : "and has no vote until it reaches a majority";
     throw new NetError("unavailable", {
       tried,
-      said: `this node reaches only ${reached.intersection(voters).size} of ${voters.size} nodes, ${own}`,
+      reason: `this node reaches only ${reached.intersection(voters).size} of ${voters.size} nodes, ${own}`,
       remedy: `nothing was changed; start the other nodes, use a node that reaches them, or ${override}`,
     });
   }
@@ -130,15 +130,15 @@ export class OperatorChange {
     if (!receipt.hasMajority && force !== true) {
       throw new NetError("unavailable", {
         tried,
-        said: `only ${stored.length} of ${receipt.nodes} nodes have stored the change`,
+        reason: `only ${stored.length} of ${receipt.nodes} nodes have stored the change`,
         remedy:
           "it is in effect on these nodes, and is lost if they fail; check `dcos-net status`, and run the command again",
       });
     }
     const replaced = this.#recorded.find(({ type, key, change }) => isDiscarded(definition, type, key, change));
     if (replaced === undefined || this.#isOrdered) return receipt;
-    const said = `a concurrent change has replaced the ${replaced.type} ${replaced.key}`;
-    throw new NetError("conflict", { tried, said, remedy: "check its value, and run the command again" });
+    const reason = `a concurrent change has replaced the ${replaced.type} ${replaced.key}`;
+    throw new NetError("conflict", { tried, reason, remedy: "check its value, and run the command again" });
   }
 
   async #order(engine: ChangeEngine, write: () => void): Promise<void> {
@@ -158,7 +158,7 @@ export class OperatorChange {
       return definition.merge(records);
     }
     const remedy = "nothing was changed; run the command again";
-    throw new NetError("busy", { tried, said: "other changes to the same object keep arriving", remedy });
+    throw new NetError("busy", { tried, reason: "other changes to the same object keep arriving", remedy });
   }
 
   /** A forced change continues as it would without an engine. */

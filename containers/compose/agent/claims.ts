@@ -130,8 +130,8 @@ export class ProjectClaims {
       if (claim === undefined || (rivals.length === 0 && this.#pending.has(claim)))
         return uncertain.length === 0 ? warnings : [describeUncompared(project, uncertain)];
       if (clock.monotonic() >= deadline) {
-        const said = "another project with this name is being prepared";
-        throw new NetError("busy", { tried: `prepare project ${project}`, said, remedy: "try again" });
+        const reason = "another project with this name is being prepared";
+        throw new NetError("busy", { tried: `prepare project ${project}`, reason, remedy: "try again" });
       }
       // A rival with a higher rank steps back if it has seen this claim, and otherwise becomes a holder.
       if (rivals.some(({ rank }) => rank < ownRank)) this.#pending.delete(claim);

@@ -47,7 +47,7 @@ export class ProjectRecords {
     if (projects.length > MAX_PROJECTS) {
       throw new NetError("exhausted", {
         tried: `record project ${request.project}`,
-        said: `this node already has ${MAX_PROJECTS} projects`,
+        reason: `this node already has ${MAX_PROJECTS} projects`,
         remedy: "remove unused projects with `dcos-net compose remove`",
       });
     }

@@ -89,7 +89,7 @@ export class ComposeProjects {
   async gather(node: string | undefined, project?: string): Promise<ProjectsReport> {
     const { source, isStatic } = this.#dependencies;
     if (node !== undefined && node !== source.self.id)
-      throw new NetError("invalid", { tried: "list Compose projects", said: "the parameter node must be self" });
+      throw new NetError("invalid", { tried: "list Compose projects", reason: "the parameter node must be self" });
     const isLocal = isStatic || node !== undefined;
     const request = { withFiles: true, ...(project !== undefined && { project }) };
     const { answers, unknown } = await callEveryNode(source, DESCRIBE_PROJECTS, request, isLocal);

@@ -59,7 +59,7 @@ async function findDeparted(options: DepartureOptions): Promise<string[]> {
     const agents = registered.get(id);
     if (agents === undefined) return clock.now() - since >= TERMINATED_AFTER_MS && !isServing(id);
     // A new host registers with a new Mesos agent ID.
-    const known = node.speaks.agents;
+    const known = node.authority.agents;
     return known.length > 0 && agents.every((agent) => agent.id !== undefined && !known.includes(agent.id));
   };
   return listMissing().flatMap((member) => (hasDeparted(member) ? member.id : []));

@@ -108,7 +108,7 @@ export class Migration implements RunningFeature {
     if (coordinator !== undefined) return coordinator;
     throw new NetError("unsupported", {
       tried,
-      said: "no reachable node reports a migration from DC/OS",
+      reason: "no reachable node reports a migration from DC/OS",
       remedy: "run `dcos-net migrate apply` on a DC/OS master, also if it is already migrated",
     });
   }
@@ -152,5 +152,5 @@ function requireMigrated({ hosts, problems }: MigrationStatus, tried: string): v
   const reasons = [...problems, ...(list === "" ? [] : [`these hosts may still need the publishers: ${list}`])];
   if (reasons.length === 0) return;
   const remedy = "follow the steps in `dcos-net migrate status`, or pass --force; nothing was changed";
-  throw new NetError("conflict", { tried, said: reasons.join("; "), remedy });
+  throw new NetError("conflict", { tried, reason: reasons.join("; "), remedy });
 }

@@ -87,7 +87,7 @@ export class CaptureCoordinator {
   #resolve(node: string): CaptureNode {
     const found = this.options.findNode(node);
     if (found !== undefined) return found;
-    throw new NetError("not-found", { tried: "start a capture", said: `node ${JSON.stringify(node)} is unknown` });
+    throw new NetError("not-found", { tried: "start a capture", reason: `node ${JSON.stringify(node)} is unknown` });
   }
 
   async #join(node: CaptureNode, start: () => Promise<string>): Promise<Participant> {
@@ -114,7 +114,7 @@ export class CaptureCoordinator {
 
   #describeGap(error: unknown): CaptureGap {
     if (!(error instanceof NetError)) return { state: "failed", cause: messageOf(error) };
-    const cause = error.said ?? error.message;
+    const cause = error.reason ?? error.message;
     if (error instanceof NoResponseError || error.code === "unavailable" || error.code === "timeout")
       return { state: "unreachable", cause: `its agent does not respond (${cause})` };
     return { state: error.code === "busy" ? "busy" : "failed", cause };

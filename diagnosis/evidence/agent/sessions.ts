@@ -46,7 +46,7 @@ export class CaptureSessions {
   async start(request: SessionRequest, caller: string, named: readonly NamedNamespace[] = []): Promise<string> {
     const { kernel, clock, listWorkloadAddresses = () => [] } = this.host;
     if (this.host.avoidsNftables)
-      throw new NetError("conflict", { tried: "start a capture", said: "the DC/OS mode does not use nftables" });
+      throw new NetError("conflict", { tried: "start a capture", reason: "the DC/OS mode does not use nftables" });
     const table = TRACE_TABLES.find((each) => !this.#usedTables.has(each));
     if (table === undefined || this.#sessions.size >= MAX_SESSIONS) throw tooManyCapturesError();
     this.#usedTables.add(table);
@@ -55,7 +55,7 @@ export class CaptureSessions {
       const dropLayout = await this.#dropLayout;
       const containers = await runSliced(listAttachedContainers(kernel, named), clock);
       if (this.#isStopped)
-        throw new NetError("unavailable", { tried: "start a capture", said: "the agent is stopping" });
+        throw new NetError("unavailable", { tried: "start a capture", reason: "the agent is stopping" });
       const id = crypto.randomUUID();
       // Only this node knows the container behind a host port, whose routes and rules can stop the flow too.
       const servers = [...request.servers, ...(this.host.listPortTargets?.(request.flow) ?? [])];
@@ -113,17 +113,17 @@ export class CaptureSessions {
     try {
       return await runSliced(parseDropLayout(this.host.files.read(KERNEL_BTF, MAX_BTF_BYTES)), this.host.clock);
     } catch (error) {
-      return error instanceof NetError ? (error.said ?? error.message) : messageOf(error);
+      return error instanceof NetError ? (error.reason ?? error.message) : messageOf(error);
     }
   }
 }
 
 export function tooManyCapturesError(): NetError {
-  const said = "too many captures are running";
-  return new NetError("busy", { tried: "start a capture", said, remedy: "try again in a few seconds" });
+  const reason = "too many captures are running";
+  return new NetError("busy", { tried: "start a capture", reason, remedy: "try again in a few seconds" });
 }
 
 export function unknownCaptureError(): NetError {
-  const said = "the capture is unknown, has expired or was already collected";
-  return new NetError("not-found", { tried: "collect a capture", said });
+  const reason = "the capture is unknown, has expired or was already collected";
+  return new NetError("not-found", { tried: "collect a capture", reason });
 }

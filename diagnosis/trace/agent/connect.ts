@@ -21,8 +21,8 @@ export async function connectBack(
   const tried = `connect to ${address} port ${port}`;
   const owner = findNodeByAddress(listNodeEntries(state), formatIp(ip));
   if (owner?.id !== caller || HOST_SCOPED.some((range) => contains(range, ip)))
-    throw new NetError("invalid", { tried, said: "the address does not belong to the requesting node" });
-  if (slots.free === 0) throw new NetError("unavailable", { tried, said: "too many probes are running" });
+    throw new NetError("invalid", { tried, reason: "the address does not belong to the requesting node" });
+  if (slots.free === 0) throw new NetError("unavailable", { tried, reason: "too many probes are running" });
   using socket = ClientSocket.open("tcp", ip.family, sourcePort);
   const start = performance.now();
   slots.free--;

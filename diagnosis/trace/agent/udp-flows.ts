@@ -12,7 +12,7 @@ export async function countUdpFlows(
   { address, port }: Omit<UdpFlowsRequest, "node">,
 ): Promise<UdpFlowsBody> {
   if (slots.free === 0)
-    throw new NetError("unavailable", { tried: "count UDP flows", said: "too many requests are running" });
+    throw new NetError("unavailable", { tried: "count UDP flows", reason: "too many requests are running" });
   slots.free--;
   try {
     const flows = await kernel.conntrack.countTranslated({

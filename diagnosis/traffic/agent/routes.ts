@@ -16,12 +16,12 @@ export function trafficRoutes(state: ApiState): Route[] {
     const values = readQuery(parameters, PARAMETERS);
     const { service, direction, node, vip, protocol, minutes, limit } = values;
     const empty = PARAMETERS.find((name) => values[name] === "");
-    if (empty !== undefined) throw new NetError("invalid", { tried: TRIED, said: `the ${empty} is empty` });
+    if (empty !== undefined) throw new NetError("invalid", { tried: TRIED, reason: `the ${empty} is empty` });
     if (direction !== undefined && service === undefined)
-      throw new NetError("invalid", { tried: TRIED, said: "a direction requires a service" });
+      throw new NetError("invalid", { tried: TRIED, reason: "a direction requires a service" });
     if (service?.includes("@")) {
-      const said = "traffic is recorded by service, not by instance";
-      throw new NetError("invalid", { tried: TRIED, said, remedy: "omit @NODE, and filter by the recording node" });
+      const reason = "traffic is recorded by service, not by instance";
+      throw new NetError("invalid", { tried: TRIED, reason, remedy: "omit @NODE, and filter by the recording node" });
     }
     const query = {
       service,
@@ -32,7 +32,7 @@ export function trafficRoutes(state: ApiState): Route[] {
       limit: readNumber("limit", limit, { min: 1, max: MAX_PAIRS, fallback: 100 }),
     };
     const map = SERVICE_MAP_STATE.read(state);
-    if (map === undefined) throw new NetError("unavailable", { tried: TRIED, said: "the agent is starting" });
+    if (map === undefined) throw new NetError("unavailable", { tried: TRIED, reason: "the agent is starting" });
     const aliases = service === undefined ? [] : matchServices(state.facts().inventory, service).slice(0, MAX_ALIASES);
     const report = await map.report({ ...query, ...(aliases.length > 0 && { aliases }) }, node);
     return ok({ ...report, services: await describeServices(report.pairs, state.facts().inventory) });

@@ -39,8 +39,8 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
   async report(query: TrafficQuery, node: string | undefined): Promise<TrafficReport> {
     const nodes = this.#selectNodes(node);
     if (this.#runningQueries >= MAX_RUNNING_QUERIES) {
-      const said = `${MAX_RUNNING_QUERIES} other traffic queries are running`;
-      throw new NetError("busy", { tried: "read the traffic", said, remedy: "try again in a few seconds" });
+      const reason = `${MAX_RUNNING_QUERIES} other traffic queries are running`;
+      throw new NetError("busy", { tried: "read the traffic", reason, remedy: "try again in a few seconds" });
     }
     this.#runningQueries++;
     try {
@@ -96,7 +96,7 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
     if (selected.length > 0) return selected;
     throw new NetError("not-found", {
       tried: `read the traffic of node ${JSON.stringify(wanted?.slice(0, 100))}`,
-      said: "no node has this name or ID",
+      reason: "no node has this name or ID",
       remedy: "run `dcos-net node ls` to list the nodes",
     });
   }

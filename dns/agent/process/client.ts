@@ -138,7 +138,7 @@ export class DnsProcessClient {
       const remedy = "try again, or see `dcos-net status`";
       throw new NetError("unavailable", {
         tried: "query this node's DNS server",
-        said: messageOf(cause),
+        reason: messageOf(cause),
         remedy,
         cause,
       });
@@ -199,9 +199,11 @@ export class DnsProcessClient {
     const supervisor = await spawnDnsProcess({ runDir, slot, identity: this.#identity, log });
     const channel = await this.#connect(supervisor);
     if (channel !== undefined) return channel;
-    const said = isAlive(supervisor) ? "the process does not accept the agent's connection" : "the process has exited";
+    const reason = isAlive(supervisor)
+      ? "the process does not accept the agent's connection"
+      : "the process has exited";
     await terminateDnsProcess({ ...supervisor, supervised: { supervisor, slot, identity: this.#identity } });
-    throw new NetError("unavailable", { tried: "start the DNS process", said });
+    throw new NetError("unavailable", { tried: "start the DNS process", reason });
   }
 
   /** Returns undefined if the supervisor has ended, or if its process does not listen in time. */

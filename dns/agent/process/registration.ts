@@ -81,7 +81,7 @@ export async function terminateDnsProcess(registration: Registration): Promise<v
   if (await terminateProcesses(listRunning, GRACE_MS)) return;
   throw new NetError("busy", {
     tried: `stop DNS process ${pid}`,
-    said: "the process is still running",
+    reason: "the process is still running",
     remedy: "try again",
   });
 }

@@ -37,7 +37,7 @@ export function selectDnsUser(files: Pick<Files, "read">): User {
   throw createError(`the IDs ${SPARE_IDS.first} to ${SPARE_IDS.last} are in use`);
 }
 
-function createError(said: string): NetError {
+function createError(reason: string): NetError {
   const remedy = `create a separate account: \`useradd --system --user-group ${ACCOUNT}\``;
-  return new NetError("invalid", { tried: "select a user for the DNS process", said, remedy });
+  return new NetError("invalid", { tried: "select a user for the DNS process", reason, remedy });
 }

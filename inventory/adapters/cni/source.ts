@@ -100,7 +100,7 @@ export class CniSource implements Source {
       onFailure: (cause) => {
         const remedy = "check that the directory is writable and that inotify watches are available";
         const tried = `read the container records in ${directory}`;
-        this.#problems.note("", new NetError("io", { tried, said: messageOf(cause), remedy, cause }));
+        this.#problems.note("", new NetError("io", { tried, reason: messageOf(cause), remedy, cause }));
       },
     });
   }
@@ -171,7 +171,7 @@ export class CniSource implements Source {
       return record;
     } catch (cause) {
       const remedy = "delete the file and restart the container";
-      this.#problems.note(name, new NetError("invalid", { tried: `read ${path}`, said: messageOf(cause), remedy }));
+      this.#problems.note(name, new NetError("invalid", { tried: `read ${path}`, reason: messageOf(cause), remedy }));
       return undefined;
     }
   }

@@ -274,12 +274,12 @@ class SocketEngine implements PodmanEngine {
         `no answer in ${this.#timeoutMs} ms`,
         "restart Docker; tasks keep their last known state",
       ];
-      return new NetError("timeout", { tried: operation, said: reason, remedy, cause: error });
+      return new NetError("timeout", { tried: operation, reason, remedy, cause: error });
     }
     const status = readMember(error, "statusCode");
-    if (status === 404) return new NetError("not-found", { tried: operation, said: messageOf(error), cause: error });
+    if (status === 404) return new NetError("not-found", { tried: operation, reason: messageOf(error), cause: error });
     const remedy = "start Docker or correct the socket path; tasks keep their last known state";
-    return new NetError("unavailable", { tried: operation, said: messageOf(error), remedy, cause: error });
+    return new NetError("unavailable", { tried: operation, reason: messageOf(error), remedy, cause: error });
   }
 }
 

@@ -136,7 +136,7 @@ export class DockerSource implements Source {
     this.#disconnect();
     const tried = "watch Docker containers";
     const remedy = "check that Docker is running; tasks keep their last known state";
-    const unknown = () => new NetError("unavailable", { tried, said: messageOf(error), remedy, cause: error });
+    const unknown = () => new NetError("unavailable", { tried, reason: messageOf(error), remedy, cause: error });
     this.#problems.note("engine", error instanceof NetError ? error : unknown());
   }
 
@@ -274,7 +274,7 @@ export class DockerSource implements Source {
       if (!(error instanceof ShapeError)) throw error;
       const tried = `use the labels of container ${container === undefined ? id : containerName(container)}`;
       const remedy = "recreate the container with valid labels to register it";
-      this.#problems.note(id, new NetError("invalid", { tried, said: error.message, remedy }));
+      this.#problems.note(id, new NetError("invalid", { tried, reason: error.message, remedy }));
       return undefined;
     }
   }

@@ -99,7 +99,7 @@ export class FileSource implements Source {
     if (error instanceof NetError) return error;
     const tried = `read task definitions in ${this.#options.directory}`;
     const remedy = "check that the directory is readable; tasks keep their last valid definitions";
-    return new NetError("io", { tried, said: String(error), remedy, cause: error });
+    return new NetError("io", { tried, reason: String(error), remedy, cause: error });
   }
 
   /** Reads new and modified files and reports the resulting changes. */
@@ -120,7 +120,7 @@ export class FileSource implements Source {
       this.#watched = undefined;
       throw new NetError("not-found", {
         tried: `read task definitions in ${directory}`,
-        said: stat === undefined ? "no such directory" : `the path is a ${stat.type}`,
+        reason: stat === undefined ? "no such directory" : `the path is a ${stat.type}`,
         remedy: "create the directory; previously loaded tasks remain registered",
       });
     }
@@ -137,7 +137,7 @@ export class FileSource implements Source {
     if (names.length > MAX_FILES)
       throw new NetError("exhausted", {
         tried: `read task definitions in ${directory}`,
-        said: `the directory has ${names.length} files, more than ${MAX_FILES}`,
+        reason: `the directory has ${names.length} files, more than ${MAX_FILES}`,
         remedy: "put several tasks into one file",
       });
     return names.sort();
@@ -189,7 +189,7 @@ export class FileSource implements Source {
     this.#reportInvalidTasks(name, "problem" in content ? [] : content.refused);
     if ("problem" in content) {
       const remedy = "correct the file; its tasks keep their last valid definitions";
-      throw this.#invalidFileError(formatLocation(name, content.problem), content.problem.said, remedy);
+      throw this.#invalidFileError(formatLocation(name, content.problem), content.problem.reason, remedy);
     }
     const ids = new Set(content.tasks.map(({ id }) => id));
     const retained = this.#findLastValidTasks(name, content.refused).filter(({ id }) => !ids.has(id));
@@ -200,7 +200,7 @@ export class FileSource implements Source {
     const remedy = "correct the task; it keeps its last valid definition, and the file's other tasks are loaded";
     for (let index = 0; index < MAX_REPORTED_TASKS; index++) {
       const problem = refused[index];
-      const error = problem && this.#invalidFileError(formatLocation(name, problem), problem.said, remedy);
+      const error = problem && this.#invalidFileError(formatLocation(name, problem), problem.reason, remedy);
       this.#problems.set(`${name} task ${index}`, error);
     }
     const more = refused.length - MAX_REPORTED_TASKS;
@@ -225,7 +225,7 @@ export class FileSource implements Source {
   #invalidFileError(location: string, reason: string, remedy: string): NetError {
     return new NetError("invalid", {
       tried: `read task definitions in ${this.#pathOf(location)}`,
-      said: reason,
+      reason,
       remedy,
     });
   }

@@ -12,7 +12,7 @@ export interface FileProblem {
   readonly column: number;
   /** Key path, such as `tasks[3].ports[0].protocol`. Empty for syntax errors and whole-file errors. */
   readonly key: string;
-  readonly said: string;
+  readonly reason: string;
 }
 
 /** An error that invalidates one task. */
@@ -31,7 +31,7 @@ export function readDefinitions(bytes: Uint8Array, stem: string, agent: LocalAge
     const toFileProblem = ({ at, problem }: ShapeError): FileProblem => ({
       ...document.positionOf(at),
       key: at,
-      said: problem,
+      reason: problem,
     });
     try {
       const { tasks, refused } = parseTaskDefinitions(document.value, stem, agent);
@@ -42,6 +42,6 @@ export function readDefinitions(bytes: Uint8Array, stem: string, agent: LocalAge
     }
   } catch (cause) {
     if (!(cause instanceof DocumentError)) throw cause;
-    return { problem: { ...cause.position, key: "", said: cause.said } };
+    return { problem: { ...cause.position, key: "", reason: cause.reason } };
   }
 }

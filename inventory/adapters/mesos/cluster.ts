@@ -269,7 +269,7 @@ export function* readEndedKeys(getState: unknown): Generator<string, void> {
 function unpublishableTaskError(task: MesosTask, error: unknown): NetError {
   return new NetError("invalid", {
     tried: `publish task ${task.id.slice(0, 100)} of framework ${task.frameworkId.slice(0, 100)}`,
-    said: messageOf(error),
+    reason: messageOf(error),
     remedy: "correct the task's definition; until then, the task has no DNS records or virtual IPs",
     cause: error,
   });
@@ -292,7 +292,7 @@ function unindex(index: Map<string, Set<string>>, id: string, key: string): void
 function unusableLabelError(task: MesosTask, { at, problem }: ShapeError): NetError {
   return new NetError("invalid", {
     tried: `use label ${at.slice(0, 100)} of task ${task.id.slice(0, 100)}`,
-    said: problem,
+    reason: problem,
     remedy: "correct the label and redeploy the task",
   });
 }

@@ -99,7 +99,7 @@ function parseOrigin(setting: string, text: string): string {
   if (url !== null && (url.protocol === "http:" || url.protocol === "https:")) return url.origin;
   throw new NetError("invalid", {
     tried: `use the setting ${setting}`,
-    said: `${JSON.stringify(text.slice(0, 100))} is not an HTTP or HTTPS URL`,
+    reason: `${JSON.stringify(text.slice(0, 100))} is not an HTTP or HTTPS URL`,
     remedy: `use a URL such as ${setting === "mesos_agent" ? "http://10.0.0.5:5051" : "http://10.0.0.1:5050"}`,
   });
 }

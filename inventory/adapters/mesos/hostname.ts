@@ -101,7 +101,7 @@ export class Hostnames {
 function resolutionError(hostname: string, reason: string): NetError {
   return new NetError("not-found", {
     tried: `resolve the Mesos agent's host name ${hostname}`,
-    said: reason,
+    reason,
     remedy: "start the Mesos agent with --hostname=<its address>, or make the name resolvable on this node",
   });
 }

@@ -81,7 +81,11 @@ export async function readBody(answer: HttpResponse, url: string, limit: number)
   const bytes = await readWhole(answer.body, limit);
   if (bytes !== undefined) return bytes;
   const remedy = "lower the Mesos --max_completed_… flags to retain less history";
-  throw new NetError("exhausted", { tried: `read the response from ${url}`, said: `more than ${limit} bytes`, remedy });
+  throw new NetError("exhausted", {
+    tried: `read the response from ${url}`,
+    reason: `more than ${limit} bytes`,
+    remedy,
+  });
 }
 
 const SHOWN_BYTES = 300;
@@ -93,7 +97,7 @@ export async function readHttpError(answer: HttpResponse, url: string): Promise<
   if (answer.status === 401 || answer.status === 403) {
     return new NetError("permission", {
       tried: `call ${url}`,
-      said: reason,
+      reason,
       remedy: "put valid Mesos credentials in the file named by mesos_token_file",
     });
   }
@@ -101,7 +105,7 @@ export async function readHttpError(answer: HttpResponse, url: string): Promise<
     answer.status < 500
       ? "check that the URL points to Mesos: an agent for mesos_agent, or a master for mesos_master"
       : "check the Mesos log on that host; the request is retried automatically";
-  return new NetError("unavailable", { tried: `call ${url}`, said: reason, remedy });
+  return new NetError("unavailable", { tried: `call ${url}`, reason, remedy });
 }
 
 async function readStart(answer: HttpResponse): Promise<string> {

@@ -75,7 +75,7 @@ export function redirectTarget(url: string, status: number, location: string | u
   if (url.startsWith("https:") && target.protocol !== "https:") {
     throw new NetError("permission", {
       tried: `follow the redirect from ${url}`,
-      said: `the redirect points to ${target.origin}, without TLS`,
+      reason: `the redirect points to ${target.origin}, without TLS`,
       remedy: "enable HTTPS on all Mesos masters",
     });
   }
@@ -89,7 +89,7 @@ function roundRobin(listBases: () => readonly string[]): () => string {
     index = (index + 1) % Math.max(1, bases.length);
     const base = bases[index];
     if (base === undefined)
-      throw new NetError("unavailable", { tried: "find the leading Mesos master", said: "no master is known yet" });
+      throw new NetError("unavailable", { tried: "find the leading Mesos master", reason: "no master is known yet" });
     return base;
   };
 }

@@ -38,7 +38,7 @@ export async function queryMesos(server: MesosServer, type: string, fields: obje
     if (error instanceof NetError) throw error;
     const reason = messageOf(timeout.signal.aborted ? timeout.signal.reason : error);
     const remedy = "check that the Mesos agent is running; tasks keep their last known state";
-    throw new NetError("unavailable", { tried: `read the ${type} of ${url}`, said: reason, remedy, cause: error });
+    throw new NetError("unavailable", { tried: `read the ${type} of ${url}`, reason, remedy, cause: error });
   } finally {
     cancel();
   }
@@ -54,7 +54,7 @@ export function parseResponse(body: Uint8Array, type: string): unknown {
   } catch (error) {
     const tried = `read the Mesos agent's response to ${type}`;
     const remedy = "set mesos_agent to the URL of this node's Mesos agent";
-    throw new NetError("invalid", { tried, said: messageOf(error), remedy, cause: error });
+    throw new NetError("invalid", { tried, reason: messageOf(error), remedy, cause: error });
   }
 }
 
@@ -70,7 +70,7 @@ export async function checkEmptyTaskList(server: MesosServer, role: "agent" | "m
   if (!hasTasks) return undefined;
   return new NetError("invalid", {
     tried: `see the tasks of ${server.base}`,
-    said: `the Mesos ${role} has running tasks, but lists none`,
+    reason: `the Mesos ${role} has running tasks, but lists none`,
     remedy: `${VIEW_PERMISSIONS} in the ACLs of the Mesos ${role}`,
   });
 }

@@ -78,7 +78,7 @@ export class RecordDecoder {
 
   #fail(reason: string): never {
     this.#parts = [];
-    this.#failure = new NetError("invalid", { tried: "read a RecordIO stream", said: reason });
+    this.#failure = new NetError("invalid", { tried: "read a RecordIO stream", reason });
     throw this.#failure;
   }
 }

@@ -79,7 +79,7 @@ export async function subscribe(subscription: Subscription): Promise<never> {
     const reason = messageOf(silence.signal.aborted ? silence.signal.reason : error);
     throw new NetError("unavailable", {
       tried: `read the events of ${url}`,
-      said: reason,
+      reason,
       remedy: RECONNECT_REMEDY,
       cause: error,
     });
@@ -87,7 +87,7 @@ export async function subscribe(subscription: Subscription): Promise<never> {
     cancel();
   }
   const reason = decoder.atBoundary ? "the master ended the stream" : "the stream ended inside a record";
-  throw new NetError("unavailable", { tried: `read the events of ${url}`, said: reason, remedy: RECONNECT_REMEDY });
+  throw new NetError("unavailable", { tried: `read the events of ${url}`, reason, remedy: RECONNECT_REMEDY });
 }
 
 async function open({
@@ -105,14 +105,14 @@ async function open({
     if (target === undefined) throw await readHttpError(answer, url);
     for await (const _ of answer.body) break;
     if (isDirect) {
-      const said = "the elected master has not taken over yet";
-      throw new NetError("unavailable", { tried: `call ${url}`, said, remedy: RECONNECT_REMEDY });
+      const reason = "the elected master has not taken over yet";
+      throw new NetError("unavailable", { tried: `call ${url}`, reason, remedy: RECONNECT_REMEDY });
     }
     url = target;
   }
   throw new NetError("unavailable", {
     tried: `find the leading Mesos master from ${base}`,
-    said: `more than ${MAX_REDIRECT_CHAIN} redirects, the last to ${url}`,
+    reason: `more than ${MAX_REDIRECT_CHAIN} redirects, the last to ${url}`,
     remedy: "set mesos_master to the masters' own URLs instead of a proxy",
   });
 }
@@ -152,7 +152,7 @@ async function parseEvent(record: Uint8Array, url: string): Promise<JsonObject> 
     return asRecord(await parseLargeJson(record));
   } catch (error) {
     const remedy = "set mesos_master to the URL of a Mesos master";
-    throw new NetError("invalid", { tried: `read an event of ${url}`, said: messageOf(error), remedy, cause: error });
+    throw new NetError("invalid", { tried: `read an event of ${url}`, reason: messageOf(error), remedy, cause: error });
   }
 }
 

@@ -36,7 +36,7 @@ class ZooKeeperLeader implements LeaderFinder {
   /** The last reported list of master URLs. */
   #masters = "";
   /** Why there is no leader. */
-  #problem: Pick<NetError, "said" | "remedy"> = { said: "no connection yet", remedy: undefined };
+  #problem: Pick<NetError, "reason" | "remedy"> = { reason: "no connection yet", remedy: undefined };
   #onLeaderChange: () => void = () => {};
   readonly #stopping = new AbortController();
   /** Called when a leader is found. */
@@ -57,10 +57,10 @@ class ZooKeeperLeader implements LeaderFinder {
     if (this.#leader === undefined) await this.#pause(FIND_MS, signal, this.#waiting);
     if (this.#leader !== undefined) return this.#leader;
     const { servers, path } = this.#options.url;
-    const { said: reason, remedy } = this.#problem;
+    const { reason, remedy } = this.#problem;
     throw new NetError("unavailable", {
       tried: `find the leading Mesos master at ${path} of ZooKeeper ${servers.join(",")}`,
-      ...(reason !== undefined && { said: reason }),
+      ...(reason !== undefined && { reason }),
       ...(remedy !== undefined && { remedy }),
     });
   }
@@ -113,7 +113,7 @@ class ZooKeeperLeader implements LeaderFinder {
       const [leader, ...others] = await Promise.all(znodes.map((znode) => this.#readMasterUrl(session, znode)));
       this.#reportMasters([leader, ...others].filter((base) => base !== undefined));
       if (leader !== undefined) this.#setLeader(leader);
-      else this.#problem = { said: explainMissingLeader(names), remedy: undefined };
+      else this.#problem = { reason: explainMissingLeader(names), remedy: undefined };
       return leader !== undefined;
     } catch (error) {
       const failure = asNetError(error);

@@ -148,9 +148,9 @@ export class NomadApi {
     const { status, header, bytes } = await receive()
       .catch((cause: unknown) => {
         if (cause instanceof NetError && cause.code === "io") throw cause;
-        const reason = (cause instanceof NetError ? cause.said : undefined) ?? messageOf(cause);
-        const said = signal.aborted ? "the request timed out" : reason;
-        throw new NetError("unavailable", { tried, said, remedy: CONNECTION_REMEDY });
+        const failure = (cause instanceof NetError ? cause.reason : undefined) ?? messageOf(cause);
+        const reason = signal.aborted ? "the request timed out" : failure;
+        throw new NetError("unavailable", { tried, reason, remedy: CONNECTION_REMEDY });
       })
       .finally(() => {
         cancelTimeout();
@@ -158,11 +158,11 @@ export class NomadApi {
       });
     if (status !== 200 && status !== acceptedStatus) throw statusError(tried, status);
     if (bytes === undefined)
-      throw new NetError("invalid", { tried, said: `the response is larger than ${maxBytes} bytes` });
+      throw new NetError("invalid", { tried, reason: `the response is larger than ${maxBytes} bytes` });
     // The JSON parser's message would quote the response.
     const value = tryOr(() => parse(JSON.parse(new TextDecoder().decode(bytes))), undefined);
     if (value === undefined)
-      throw new NetError("invalid", { tried, said: "unexpected response", remedy: "correct nomad_address" });
+      throw new NetError("invalid", { tried, reason: "unexpected response", remedy: "correct nomad_address" });
     const index = Number(header("x-nomad-index"));
     return { value, index: Number.isSafeInteger(index) && index > 0 ? index : 0 };
   }
@@ -177,7 +177,7 @@ export class NomadApi {
     if (/^[!-~]+$/.test(token)) return { "X-Nomad-Token": token };
     throw new NetError("invalid", {
       tried: `read the Nomad token in ${path}`,
-      said: bytes === undefined ? "the file does not exist" : "the file does not contain exactly one word",
+      reason: bytes === undefined ? "the file does not exist" : "the file does not contain exactly one word",
       remedy: `write only the token's secret ID to the file, or correct nomad_token_file; ${KEPT}`,
     });
   }
@@ -194,12 +194,12 @@ function formatScope({ namespace }: AllocationNames): string {
 
 function statusError(tried: string, status: number): NetError {
   if (status === 401 || status === 403) {
-    const said = `permission denied (HTTP status ${status})`;
-    return new NetError("unavailable", { tried, said, remedy: `${PERMISSION_REMEDY}; ${KEPT}` });
+    const reason = `permission denied (HTTP status ${status})`;
+    return new NetError("unavailable", { tried, reason, remedy: `${PERMISSION_REMEDY}; ${KEPT}` });
   }
   const remedy =
     status >= 500
       ? `check that the Nomad client reaches a Nomad server; ${KEPT}`
       : "set nomad_address to the local Nomad client's URL, with https:// if Nomad uses TLS";
-  return new NetError(status === 404 ? "not-found" : "unavailable", { tried, said: `HTTP status ${status}`, remedy });
+  return new NetError(status === 404 ? "not-found" : "unavailable", { tried, reason: `HTTP status ${status}`, remedy });
 }

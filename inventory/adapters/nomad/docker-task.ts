@@ -33,7 +33,7 @@ export function joinAllocation(task: Task, container: ContainerInspection, own: 
   if (own === undefined) {
     throw new NetError("unavailable", {
       tried: `use the labels of container ${containerName(container)}`,
-      said: "the address of its Nomad allocation is unknown",
+      reason: "the address of its Nomad allocation is unknown",
       remedy: "set nomad_address for Nomad's bridge mode, or replace an allocation that was attached without a record",
     });
   }

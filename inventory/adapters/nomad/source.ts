@@ -149,7 +149,7 @@ function missingRecordError({ id }: Allocation): NetError {
   const shortId = shortenAllocationId(id);
   return new NetError("invalid", {
     tried: `register Nomad allocation ${shortId}`,
-    said: "the allocation has lost its network, or was attached without a record",
+    reason: "the allocation has lost its network, or was attached without a record",
     remedy: `replace it with \`nomad alloc stop ${shortId}\``,
   });
 }

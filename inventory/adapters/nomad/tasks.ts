@@ -61,7 +61,7 @@ export function buildTasks(
       if (!(error instanceof ShapeError)) throw error;
       const tried = `register ${subject} of Nomad allocation ${shortenAllocationId(own.id)}`;
       problems.push(
-        new NetError("invalid", { tried, said: error.message, remedy: "correct the job and run it again" }),
+        new NetError("invalid", { tried, reason: error.message, remedy: "correct the job and run it again" }),
       );
       return [];
     }
@@ -236,7 +236,7 @@ function judgeHealth(
 function consulError({ job, namespace }: Allocation): NetError {
   return new NetError("invalid", {
     tried: `use the load balancer tags of Nomad job ${job} in namespace ${namespace}`,
-    said: "the service is registered in Consul",
+    reason: "the service is registered in Consul",
     remedy: 'set provider = "nomad" in the service block',
   });
 }

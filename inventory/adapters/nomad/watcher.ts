@@ -110,7 +110,7 @@ export class AllocationWatcher {
     if (this.#listError !== undefined || this.#unlistedNamespaces === "") return this.#listError ?? failed;
     return new NetError("unavailable", {
       tried: `read the allocations in namespace ${this.#unlistedNamespaces} from Nomad`,
-      said: "Nomad does not list allocations that run on this node",
+      reason: "Nomad does not list allocations that run on this node",
       remedy: `${PERMISSION_REMEDY}, and check that nomad_address is this node's Nomad client`,
     });
   }

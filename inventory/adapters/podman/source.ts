@@ -230,9 +230,9 @@ export class PodmanSource implements Source, PodmanLabels {
     if (this.isIdle) return;
     const wanted = subject === API_SUBJECT ? "labels" : "states";
     const tried = `read the ${wanted} of Podman containers from ${this.#options.socket.path}`;
-    const said = (cause instanceof NetError ? cause.said : undefined) ?? messageOf(cause);
+    const reason = (cause instanceof NetError ? cause.reason : undefined) ?? messageOf(cause);
     const remedy = "check podman.service; containers keep their last known labels";
-    this.#problems.note(subject, new NetError("unavailable", { tried, said, remedy, cause }));
+    this.#problems.note(subject, new NetError("unavailable", { tried, reason, remedy, cause }));
   }
 
   async #runPass(): Promise<void> {
@@ -320,7 +320,7 @@ export class PodmanSource implements Source, PodmanLabels {
       if (!(error instanceof ShapeError)) throw error;
       const tried = `use the labels of container ${containerName(inspection)}`;
       const remedy = "recreate the container with valid labels to register it";
-      this.#problems.note(id, new NetError("invalid", { tried, said: error.message, remedy }));
+      this.#problems.note(id, new NetError("invalid", { tried, reason: error.message, remedy }));
     }
   }
 

@@ -154,6 +154,6 @@ function describeData({ name, data = [] }: DirectSet, values: Values): { text: s
   if (text !== undefined) return { text, write: verdictAttribute(2, "goto", chain) };
   throw new NetError("invalid", {
     tried: `add an element to map ${name}`,
-    said: `unsupported verdict ${values.join()}`,
+    reason: `unsupported verdict ${values.join()}`,
   });
 }

@@ -26,8 +26,7 @@ function checkPool(family: Family): SettingCheck {
       for (const range of listRanges(next)) {
         const conflict = usedRanges.find(({ prefix }) => overlaps(prefix, range));
         const reason = checkReservedOverlap(range) ?? (conflict && `the pool overlaps ${conflict.by}`);
-        if (reason !== undefined)
-          throw new NetError("conflict", { tried, said: reason, remedy: "choose another range" });
+        if (reason !== undefined) throw new NetError("conflict", { tried, reason, remedy: "choose another range" });
       }
     },
     findHostProblem(context, next) {

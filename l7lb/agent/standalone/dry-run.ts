@@ -96,7 +96,7 @@ async function waitForInput(labelPool: RunningLabelPool, certificates: RunningCe
     if (systemClock.monotonic() - startedAt > (failure === undefined ? TIMEOUT_MS : RETRY_MS)) {
       throw new NetError("unavailable", {
         tried: labelPool.canStart ? "load the certificates" : "read Marathon's applications",
-        said: failure?.problem ?? `no result within ${TIMEOUT_MS / 1000} s`,
+        reason: failure?.problem ?? `no result within ${TIMEOUT_MS / 1000} s`,
         ...(failure && { remedy: failure.remedy }),
       });
     }

@@ -24,7 +24,7 @@ export async function listenForWorkers(path: string, handler: HttpHandler): Prom
     return stop;
   } catch (cause) {
     stop();
-    throw new NetError("io", { tried: `listen on ${path}`, said: messageOf(cause), cause });
+    throw new NetError("io", { tried: `listen on ${path}`, reason: messageOf(cause), cause });
   }
 }
 

@@ -53,7 +53,7 @@ export function loadLogin({ credentialFile, ...login }: GivenLogin): MarathonLog
   if (text === undefined) {
     throw new NetError("not-found", {
       tried: `read ${credentialFile}`,
-      said: "the file does not exist",
+      reason: "the file does not exist",
       remedy: `create the file, or correct ${FILE_FLAG}`,
     });
   }
@@ -78,6 +78,6 @@ function parseCredentials(text: string, source: string): NonNullable<MarathonLog
   if (colon > 0) return { user: text.slice(0, colon), password: text.slice(colon + 1) };
   throw new NetError("invalid", {
     tried: `use the credentials in ${source}`,
-    said: "the value is not of the form user:password",
+    reason: "the value is not of the form user:password",
   });
 }

@@ -143,5 +143,5 @@ function readLogLevel(text: string | undefined, notices: Notice[]): Level | unde
 }
 
 function invalidOptionError(name: string, problem: string): NetError {
-  return new NetError("invalid", { tried: `use ${name}`, said: problem });
+  return new NetError("invalid", { tried: `use ${name}`, reason: problem });
 }

@@ -49,7 +49,7 @@ export async function readInputs(paths: readonly string[]): Promise<Inputs> {
 async function readStandardInput(): Promise<Uint8Array> {
   const bytes = await readWhole(Bun.stdin.stream(), MAX_BYTES);
   if (bytes !== undefined) return bytes;
-  throw new NetError("exhausted", { tried: `read ${STANDARD_INPUT}`, said: `the input exceeds ${MAX_BYTES} bytes` });
+  throw new NetError("exhausted", { tried: `read ${STANDARD_INPUT}`, reason: `the input exceeds ${MAX_BYTES} bytes` });
 }
 
 /** Lists JSON and YAML files recursively. Skips hidden entries and does not follow links to directories. */
@@ -63,19 +63,19 @@ function listFiles(root: string): string[] {
       else if (EXTENSION.test(entry.name)) files.push(join(directory, entry.name));
     }
     if (files.length + directories.length > MAX_FILES) {
-      const said = `the directory contains more than ${MAX_FILES} files`;
-      throw new NetError("exhausted", { tried: `read ${root}`, said, remedy: "specify its subdirectories" });
+      const reason = `the directory contains more than ${MAX_FILES} files`;
+      throw new NetError("exhausted", { tried: `read ${root}`, reason, remedy: "specify its subdirectories" });
     }
   }
   if (files.length > 0) return files.sort();
-  throw new NetError("not-found", { tried: `read ${root}`, said: "the directory contains no .json or .yaml file" });
+  throw new NetError("not-found", { tried: `read ${root}`, reason: "the directory contains no .json or .yaml file" });
 }
 
 function readFile(path: string, mayBeUnrelated: boolean): Inputs {
   try {
     const bytes = readTextFile(path, MAX_BYTES);
     if (bytes !== undefined) return parseInput(bytes, path, mayBeUnrelated);
-    throw new NetError("not-found", { tried: `read ${path}`, said: "the file does not exist" });
+    throw new NetError("not-found", { tried: `read ${path}`, reason: "the file does not exist" });
   } catch (error) {
     return describeFailure(path, error);
   }
@@ -100,7 +100,7 @@ function parseInput(bytes: Uint8Array, source: string, mayBeUnrelated: boolean):
 }
 
 function describeFailure(source: string, error: unknown): Inputs {
-  const parts = error instanceof NetError ? [error.said, error.remedy] : [messageOf(error)];
+  const parts = error instanceof NetError ? [error.reason, error.remedy] : [messageOf(error)];
   return {
     definitions: [],
     errors: [{ source, problem: redactCredentials(parts.filter(Boolean).join("; ")) }],

@@ -62,8 +62,8 @@ function findObstacle({ id, value }: FoundDefinition, { config }: Target): Findi
     serializePool(value);
     return undefined;
   } catch (error) {
-    const { said, message, remedy } = asNetError(error);
-    return { problem: said ?? message, remedy };
+    const { reason, message, remedy } = asNetError(error);
+    return { problem: reason ?? message, remedy };
   }
 }
 

@@ -57,7 +57,7 @@ function rejectDcosOverlay({ dcos, definition }: ChangeSource, name: string, tri
   if (dcos?.follower === undefined || !isDcosOverlay(definition, name)) return;
   throw new NetError("conflict", {
     tried,
-    said: `DC/OS defines the overlay ${name}`,
+    reason: `DC/OS defines the overlay ${name}`,
     remedy: DCOS_REMEDY,
   });
 }
@@ -138,7 +138,11 @@ export class NetworkChanges {
     this.#queued += 1;
     const result = this.#queue.then(() => {
       if (clock.monotonic() <= deadline) return work();
-      throw new NetError("busy", { tried, said: "the leader is busy with other network changes", remedy: "try again" });
+      throw new NetError("busy", {
+        tried,
+        reason: "the leader is busy with other network changes",
+        remedy: "try again",
+      });
     });
     this.#queue = Promise.allSettled([result]).then(() => {
       this.#queued -= 1;
@@ -151,8 +155,8 @@ export class NetworkChanges {
     const { source, config } = this.#options;
     const { action, name } = request;
     if (action === "create" && !profileOf(config).containers) {
-      const said = "in the DC/OS mode, Mesos creates the networks";
-      throw new NetError("unsupported", { tried, said, remedy: DCOS_REMEDY });
+      const reason = "in the DC/OS mode, Mesos creates the networks";
+      throw new NetError("unsupported", { tried, reason, remedy: DCOS_REMEDY });
     }
     const registry = this.#registry(tried);
     const network = desiredNetwork(source.definition, registry.network);
@@ -160,7 +164,7 @@ export class NetworkChanges {
     if (action === "update" && !exists) throw networkNotFoundError(tried);
     if (action === "create" && exists) {
       const remedy = `see \`dcos-net network inspect ${name}\``;
-      throw new NetError("already-exists", { tried, said: "the network already exists", remedy });
+      throw new NetError("already-exists", { tried, reason: "the network already exists", remedy });
     }
     const nodes = [...registry.records.values()].filter(
       ({ allocationRequest }) => allocationRequest.allocateSubnet,
@@ -179,7 +183,7 @@ export class NetworkChanges {
       tried,
     });
     if (spec.closed && !profileOf(config).nftables) {
-      throw new NetError("unsupported", { tried, said: "the DC/OS mode does not support closed networks" });
+      throw new NetError("unsupported", { tried, reason: "the DC/OS mode does not support closed networks" });
     }
     const inEffect = toSpecs(network).overlays.get(name);
     if (exists && !Bun.deepEquals({ ...inEffect, isolated: false }, { ...spec, isolated: false }))
@@ -207,7 +211,7 @@ export class NetworkChanges {
     rejectDcosOverlay(source, name, tried);
     if (applied !== undefined && network.overlays.length === 1) {
       const remedy = "create another network first";
-      throw new NetError("conflict", { tried, said: "a cluster needs at least one network", remedy });
+      throw new NetError("conflict", { tried, reason: "a cluster needs at least one network", remedy });
     }
     const respondingNodes = await this.#requireUnused(request, tried);
     if (dryRun) return spec;
@@ -247,7 +251,7 @@ export class NetworkChanges {
     });
     if (obstacles.length > 0) {
       const remedy = "remove the containers first; if a node is permanently gone, run `dcos-net node forget NODE`";
-      throw new NetError("busy", { tried, said: formatList(obstacles.sort()), remedy });
+      throw new NetError("busy", { tried, reason: formatList(obstacles.sort()), remedy });
     }
     // The agents do not manage a project's Docker networks, which may have stopped containers.
     const project = this.#registry(tried).network.overlays.find((overlay) => overlay.name === name)?.project;
@@ -255,7 +259,7 @@ export class NetworkChanges {
     if (project === undefined || hosts.length === 0 || force === true) return new Set(counts.keys());
     throw new NetError("busy", {
       tried,
-      said: `project ${project} still has its Docker network on ${formatList(hosts.sort())}`,
+      reason: `project ${project} still has its Docker network on ${formatList(hosts.sort())}`,
       remedy:
         "run `docker compose down` on these nodes first, or `docker network rm` if the project no longer uses the network, or pass --force",
     });
@@ -271,7 +275,7 @@ export class NetworkChanges {
     if (obstacles.length === 0) return;
     throw new NetError("busy", {
       tried,
-      said: `Docker cannot add an address family to a network that is in use: ${formatList(obstacles.sort())}`,
+      reason: `Docker cannot add an address family to a network that is in use: ${formatList(obstacles.sort())}`,
       remedy: "stop the containers first, or pass --force to delay the change on each node until its containers stop",
     });
   }
@@ -300,7 +304,7 @@ export class NetworkChanges {
     if (await this.#waitFor(isApplied)) return;
     throw new NetError("timeout", {
       tried,
-      said: `the leader has not applied the change yet: ${source.master()?.problem ?? "its store is slow or unavailable"}`,
+      reason: `the leader has not applied the change yet: ${source.master()?.problem ?? "its store is slow or unavailable"}`,
       remedy: "the change may still take effect; see `dcos-net network ls`",
     });
   }
@@ -330,7 +334,9 @@ export class NetworkChanges {
     return [...nodes].flatMap(([id, { fact, liveness }]) => {
       const state = statuses.get(`${id}/${name}`)?.body.state;
       const isDone =
-        action === "delete" ? state === undefined : state === "ok" || !isEnabled || !fact.body.wish.allocateSubnet;
+        action === "delete"
+          ? state === undefined
+          : state === "ok" || !isEnabled || !fact.body.allocationRequest.allocateSubnet;
       return isDone && liveness === "alive" ? [] : id;
     });
   }

@@ -28,8 +28,8 @@ export async function ensureNetwork(context: EnsureContext, request: EnsureReque
   const { name, dryRun = false } = request;
   const tried = `use network ${JSON.stringify(name)}`;
   const deadline = clock.monotonic() + TIMEOUT_MS;
-  const timeoutError = (said: string) =>
-    new NetError("timeout", { tried, said, remedy: "run `dcos-net status`, and then try again" });
+  const timeoutError = (reason: string) =>
+    new NetError("timeout", { tried, reason, remedy: "run `dcos-net status`, and then try again" });
   const inEffect = networkInEffect(source);
   const spec = inEffect && toSpecs(inEffect).overlays.get(name);
   if (spec !== undefined) requireMatchingNetwork({ name, ...spec }, request);
@@ -39,12 +39,14 @@ export async function ensureNetwork(context: EnsureContext, request: EnsureReque
           Promise.reject(timeoutError("the overlay leader did not respond in time")),
         )
       : { network: { name, ...spec }, dryRun, pendingOn: [], created: false };
-  const needsSubnet = source.facts.view.snapshot().nodes.get(source.self.id)?.fact.body.wish.allocateSubnet !== false;
+  const needsSubnet =
+    source.facts.view.snapshot().nodes.get(source.self.id)?.fact.body.allocationRequest.allocateSubnet !== false;
   if (dryRun || !needsSubnet) return result;
   const isReady = (): boolean => {
     const own = source.facts.view.snapshot().assignments.get(source.self.id)?.body;
     const refusal = findOverlayAssignment(own, name)?.refusal;
-    if (refusal !== undefined) throw new NetError("exhausted", { tried, said: `this node has no subnet: ${refusal}` });
+    if (refusal !== undefined)
+      throw new NetError("exhausted", { tried, reason: `this node has no subnet: ${refusal}` });
     return isApplied(context.applied(), result.network, request.static);
   };
   if (await pollUntil(clock, deadline - clock.monotonic(), isReady)) return result;
@@ -54,9 +56,9 @@ export async function ensureNetwork(context: EnsureContext, request: EnsureReque
 /** Throws a NetError `conflict` unless an existing network has the requested properties. */
 export function requireMatchingNetwork(network: NetworkSpec, request: EnsureRequest): void {
   const { name, internal, project, ipv6 } = request;
-  const reject = (said: string, option: string): never => {
+  const reject = (reason: string, option: string): never => {
     const remedy = `use another name, or run \`dcos-net network update ${name} ${option}\``;
-    throw new NetError("conflict", { tried: `use network ${JSON.stringify(name)}`, said, remedy });
+    throw new NetError("conflict", { tried: `use network ${JSON.stringify(name)}`, reason, remedy });
   };
   if (project !== undefined && project !== network.project) {
     const owner = network.project === undefined ? "no project" : `project ${network.project}`;
@@ -69,7 +71,7 @@ export function requireMatchingNetwork(network: NetworkSpec, request: EnsureRequ
   const mismatch = findFlatMismatch(network, request);
   if (mismatch === undefined) return;
   const remedy = "remove the network and create it again; for a Compose project, run `dcos-net compose remove` first";
-  throw new NetError("conflict", { tried: `use network ${JSON.stringify(name)}`, said: mismatch, remedy });
+  throw new NetError("conflict", { tried: `use network ${JSON.stringify(name)}`, reason: mismatch, remedy });
 }
 
 /** Compares the ranges too, because the applied overlay may be a removed network with the same name. */

@@ -172,9 +172,9 @@ export class NetworkFile {
       if (!changesAccess(applied.get(name), spec)) continue;
       if (records.values().every(({ id, subnets }) => !subnets.has(name) || publishedCount(source, id, name) === 0))
         continue;
-      const said =
+      const reason =
         "closed, internal, project and a flat network's layout can change only while all nodes report no containers on the network";
-      throw new NetError("busy", { tried, said, remedy: "remove the containers" });
+      throw new NetError("busy", { tried, reason, remedy: "remove the containers" });
     }
   }
 }

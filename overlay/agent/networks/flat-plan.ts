@@ -17,18 +17,18 @@ export function readFlatOptions(request: Request, before: Overlay | undefined, t
   if (gateway === undefined && dynamic === undefined && addresses === undefined) return undefined;
   const invalid = [gateway ?? [], addresses ?? []].flat().find((text) => tryParseIp(text)?.family !== 4);
   if (invalid !== undefined)
-    throw new NetError("invalid", { tried, said: `${JSON.stringify(invalid)} is not an IPv4 address` });
+    throw new NetError("invalid", { tried, reason: `${JSON.stringify(invalid)} is not an IPv4 address` });
   const range = dynamic === undefined ? undefined : tryParsePrefix(dynamic);
   if (dynamic !== undefined && (range?.ip.family !== 4 || !isNetwork(range))) {
     throw new NetError("invalid", {
       tried,
-      said: `${JSON.stringify(dynamic)} is not an IPv4 subnet without host bits`,
+      reason: `${JSON.stringify(dynamic)} is not an IPv4 subnet without host bits`,
     });
   }
   if (before === undefined && request.subnet === undefined) {
     throw new NetError("invalid", {
       tried,
-      said: "gateway, dynamic and static require a subnet",
+      reason: "gateway, dynamic and static require a subnet",
       remedy: "add --subnet",
     });
   }
@@ -44,11 +44,11 @@ function requireSameLayout(request: Request, { v4, gateway, dynamic }: Overlay, 
   const current = { subnet: v4 && formatPrefix(v4.subnet), gateway, dynamic };
   const isChanged = LAYOUT_KEYS.some((key) => (request[key] ?? current[key]) !== current[key]);
   if (gateway !== undefined && !isChanged) return;
-  const said =
+  const reason =
     gateway === undefined
       ? "an existing network cannot become flat"
       : "the subnet, gateway and dynamic range of a flat network cannot change";
-  throw new NetError("conflict", { tried, said, remedy: "remove the network and create it again" });
+  throw new NetError("conflict", { tried, reason, remedy: "remove the network and create it again" });
 }
 
 /** Adds the default gateway, which is the first host address, as in Docker. */

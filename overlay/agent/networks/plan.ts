@@ -71,10 +71,10 @@ export function changesAccess(before: OverlaySpec | undefined, after: OverlaySpe
 export function planOverlay(input: PlanInput): OverlaySpec {
   const { request, network, tried } = input;
   const nameProblem = overlayNameProblem(request.name);
-  if (nameProblem !== undefined) throw new NetError("invalid", { tried, said: `the name ${nameProblem}` });
+  if (nameProblem !== undefined) throw new NetError("invalid", { tried, reason: `the name ${nameProblem}` });
   const before = network.overlays.find(({ name }) => name === request.name);
   if (before === undefined && DOCKER_LEASE_SUFFIX.test(request.name)) {
-    throw new NetError("invalid", { tried, said: "names that end with .docker or .docker6 are reserved" });
+    throw new NetError("invalid", { tried, reason: "names that end with .docker or .docker6 are reserved" });
   }
   const access = planAccess(request, before, tried);
   const flat = readFlatOptions(request, before, tried);
@@ -90,13 +90,13 @@ export function planOverlay(input: PlanInput): OverlaySpec {
   if (v4 === undefined && v6 === undefined) {
     throw new NetError("invalid", {
       tried,
-      said: "the network has no address family, because IPv4 is disabled and IPv6 is not enabled",
+      reason: "the network has no address family, because IPv4 is disabled and IPv6 is not enabled",
       remedy: "add --ipv6",
     });
   }
   const keys = { ...access, ...(flat && completeFlatKeys(flat, v4?.subnet)) };
   const problem = findFlatProblem({ v4, v6, ...keys });
-  if (problem !== undefined) throw new NetError("invalid", { tried, said: problem.join(" ") });
+  if (problem !== undefined) throw new NetError("invalid", { tried, reason: problem.join(" ") });
   return {
     ...(v4 && { subnet: formatPrefix(v4.subnet), prefix: v4.nodeLength }),
     ...(v6 && { subnet6: formatPrefix(v6.subnet), prefix6: v6.nodeLength }),
@@ -120,7 +120,11 @@ function planAccess(request: WriteRequest, before: Overlay | undefined, tried: s
   const problem = findAccessProblem(access);
   if (problem === undefined) return access;
   const isInherited = problem[0] === "project" && request.project === undefined;
-  throw new NetError("invalid", { tried, said: problem.join(" "), ...(isInherited && { remedy: "add --no-project" }) });
+  throw new NetError("invalid", {
+    tried,
+    reason: problem.join(" "),
+    ...(isInherited && { remedy: "add --no-project" }),
+  });
 }
 
 function readFamilyOptions(request: WriteRequest, family: Family) {
@@ -143,7 +147,7 @@ function planRange(
     if (!hasOptions) return undefined;
     throw new NetError("invalid", {
       tried,
-      said: `IPv${family} is disabled, but the request has an IPv${family} subnet or prefix`,
+      reason: `IPv${family} is disabled, but the request has an IPv${family} subnet or prefix`,
     });
   }
   if (!hasOptions && (before !== undefined || isWanted === undefined)) return before;
@@ -170,12 +174,12 @@ function parseSubnet(text: string, family: Family, tried: string): Prefix {
   const subnet = tryParsePrefix(text);
   if (subnet?.ip.family !== family) {
     const remedy = "use a value such as --subnet 10.64.0.0/16 or --subnet6 fd02::/64";
-    throw new NetError("invalid", { tried, said: `${JSON.stringify(text)} is not an IPv${family} subnet`, remedy });
+    throw new NetError("invalid", { tried, reason: `${JSON.stringify(text)} is not an IPv${family} subnet`, remedy });
   }
   if (isNetwork(subnet)) return subnet;
   throw new NetError("invalid", {
     tried,
-    said: `${text} has host bits set`,
+    reason: `${text} has host bits set`,
     remedy: `use ${formatPrefix(networkPrefix(subnet))}`,
   });
 }
@@ -196,12 +200,12 @@ function chooseSubnet(
   if (pool.some(({ ip }) => ip.family === family)) {
     throw new NetError("exhausted", {
       tried,
-      said: `the network_pool setting has no free IPv${family} range of size /${max}`,
+      reason: `the network_pool setting has no free IPv${family} range of size /${max}`,
       remedy: "remove unused networks, extend the pool with `dcos-net config set network_pool`, or specify the subnet",
     });
   }
   const reason = `no free private IPv${family} range has room for a /${nodeLength} on each node`;
-  throw new NetError("exhausted", { tried, said: reason, remedy: "specify the subnet, or a longer prefix" });
+  throw new NetError("exhausted", { tried, reason, remedy: "specify the subnet, or a longer prefix" });
 }
 
 /** `dynamic` is set for a flat network. */
@@ -211,17 +215,17 @@ function checkRange(
   dynamic: Prefix | undefined,
 ): void {
   const [problem] = validateRange(range, dynamic !== undefined);
-  if (problem !== undefined) throw new NetError("invalid", { tried, said: `the range ${problem}` });
+  if (problem !== undefined) throw new NetError("invalid", { tried, reason: `the range ${problem}` });
   const text = formatPrefix(range.subnet);
   const rejectOverlap = (usedRanges: readonly UsedRange[], remedy: string): void => {
     const conflict = usedRanges.find(({ prefix }) => overlaps(prefix, range.subnet));
     if (conflict !== undefined)
-      throw new NetError("conflict", { tried, said: `${text} overlaps ${conflict.by}`, remedy });
+      throw new NetError("conflict", { tried, reason: `${text} overlaps ${conflict.by}`, remedy });
   };
   rejectOverlap([...listNetworkRanges(network, request.name), ...reserved], "choose another range");
   if (request.force !== true) rejectOverlap(hostRanges, "choose another range, or pass --force");
   const capacity = blockCount(dynamic ?? range.subnet, range.nodeLength);
   if (capacity >= BigInt(nodes)) return;
   const reason = `${formatPrefix(dynamic ?? range.subnet)} provides a /${range.nodeLength} for only ${capacity} of ${nodes} nodes`;
-  throw new NetError("invalid", { tried, said: reason, remedy: "choose a wider range or a longer prefix" });
+  throw new NetError("invalid", { tried, reason, remedy: "choose a wider range or a longer prefix" });
 }

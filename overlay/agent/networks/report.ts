@@ -10,7 +10,11 @@ import { NetError } from "../../../lib/error.ts";
 import type { NetworkDetails, NetworkEntry, NetworkNode } from "../../api/networks.ts";
 
 export function networkNotFoundError(tried: string): NetError {
-  return new NetError("not-found", { tried, said: "the network does not exist", remedy: "see `dcos-net network ls`" });
+  return new NetError("not-found", {
+    tried,
+    reason: "the network does not exist",
+    remedy: "see `dcos-net network ls`",
+  });
 }
 
 /** Describes the networks from this node's view, without contacting the leader. */
@@ -38,7 +42,7 @@ export class NetworkReport {
     const network = networkInEffect(this.#source);
     if (network === undefined) {
       const reason = "this node has no overlay assignment yet";
-      throw new NetError("unavailable", { tried: "list the networks", said: reason, remedy: "see `dcos-net status`" });
+      throw new NetError("unavailable", { tried: "list the networks", reason, remedy: "see `dcos-net status`" });
     }
     const applied = toSpecs(network).overlays;
     const records = this.#source.definition.list(overlayKind);

@@ -95,7 +95,7 @@ async function forwardToLeader(
   const tried = describeRequest(request);
   if (isStatic) {
     const reason = `the networks of a static cluster are defined in ${config.nodes_file}`;
-    throw new NetError("unsupported", { tried, said: reason, remedy: "edit that file on each node" });
+    throw new NetError("unsupported", { tried, reason, remedy: "edit that file on each node" });
   }
   requireSynced(source, tried);
   const leader = requireLeader(source, tried);
@@ -104,7 +104,7 @@ async function forwardToLeader(
     if (!(error instanceof NoResponseError)) throw error;
     throw new NetError(error.code, {
       tried,
-      said: `the overlay leader, ${nodeName(source, leader)}, did not respond`,
+      reason: `the overlay leader, ${nodeName(source, leader)}, did not respond`,
       remedy: `${NO_LEADER_REMEDY}; the leader may have applied the change, so check \`dcos-net network ls\``,
       cause: error,
     });

@@ -21,8 +21,8 @@ export async function checkStaticAddress(
 ): Promise<void> {
   const tried = `assign ${address} in network ${name}`;
   if (config.docker_tasks !== "on") {
-    const said = "this node does not publish its containers, so other nodes could not reach the address";
-    throw new NetError("unsupported", { tried, said, remedy: "run `dcos-net config set docker_tasks on`" });
+    const reason = "this node does not publish its containers, so other nodes could not reach the address";
+    throw new NetError("unsupported", { tried, reason, remedy: "run `dcos-net config set docker_tasks on`" });
   }
   const findHolder = () =>
     listLiveStaticHolders(source.facts.view.snapshot(), [{ name, static: [address] }]).find(
@@ -31,8 +31,8 @@ export async function checkStaticAddress(
   await pollUntil(clock, RELEASE_WAIT_MS, () => source.isSettled && findHolder() === undefined);
   const holder = findHolder();
   if (holder === undefined) return;
-  const said = `container ${describeHolder(source, holder)} has the address`;
-  throw new NetError("conflict", { tried, said, remedy: "stop that container first" });
+  const reason = `container ${describeHolder(source, holder)} has the address`;
+  throw new NetError("conflict", { tried, reason, remedy: "stop that container first" });
 }
 
 /** Throws `busy` if a container has an address that is added to or removed from a network's static addresses. */
@@ -50,7 +50,7 @@ export function requireUnusedAddresses(
   const change = after.includes(holder.address) ? "become" : "stop being";
   throw new NetError("busy", {
     tried,
-    said: `${holder.address} cannot ${change} a static address while container ${describeHolder(source, holder)} has it`,
+    reason: `${holder.address} cannot ${change} a static address while container ${describeHolder(source, holder)} has it`,
     remedy: "stop that container first; if its node is permanently gone, run `dcos-net node forget NODE`",
   });
 }

@@ -21,7 +21,8 @@ export function findUnsupportedCluster({ source, config }: EncryptionContext): E
 
 export function requireSupportedCluster(context: EncryptionContext, tried: string): void {
   const problem = findUnsupportedCluster(context);
-  if (problem !== undefined) throw new NetError("unsupported", { tried, said: problem.cause, remedy: problem.remedy });
+  if (problem !== undefined)
+    throw new NetError("unsupported", { tried, reason: problem.cause, remedy: problem.remedy });
 }
 
 /** Throws a NetError unless this node can change the cluster's encryption. */
@@ -52,10 +53,10 @@ export async function changeMode(context: EncryptionContext, status: EncryptionS
 function validatePort({ config }: EncryptionContext, status: EncryptionStatus, port: number, tried: string): void {
   if (port !== status.port && status.mode !== "off") {
     const remedy = "set the mode off first";
-    throw new NetError("conflict", { tried, said: "the port cannot change while encryption is on", remedy });
+    throw new NetError("conflict", { tried, reason: "the port cannot change while encryption is on", remedy });
   }
   const key = (["vxlan_port", "gossip_port"] as const).find((each) => config[each] === port);
   if (key === undefined) return;
   const remedy = "choose another port with --port";
-  throw new NetError("conflict", { tried, said: `UDP port ${port} is the cluster's ${key}`, remedy });
+  throw new NetError("conflict", { tried, reason: `UDP port ${port} is the cluster's ${key}`, remedy });
 }

@@ -30,13 +30,13 @@ export async function requestRotation(
   requireManageable(context, tried);
   if (mode === "off") throw encryptionOffError(tried);
   if (target === undefined)
-    throw new NetError("not-found", { tried, said: "no node has this ID", remedy: "run `dcos-net node ls`" });
+    throw new NetError("not-found", { tried, reason: "no node has this ID", remedy: "run `dcos-net node ls`" });
   // A host whose agent is stopped still carries traffic, but does not receive the new key.
   const absent = nodes.flatMap(({ name, alive, publicKey }) => (alive || publicKey === undefined ? [] : name));
   if (absent.length > 0 && !force) {
     const names = formatList(absent);
-    const said = `these nodes are unreachable, and could not use the new key until their agents return: ${names}`;
-    throw new NetError("unavailable", { tried, said, remedy: "start these nodes, or pass --force" });
+    const reason = `these nodes are unreachable, and could not use the new key until their agents return: ${names}`;
+    throw new NetError("unavailable", { tried, reason, remedy: "start these nodes, or pass --force" });
   }
   return { node, ...(await context.source.rpc.call(node, ROTATE_KEY, {})) };
 }
@@ -61,5 +61,5 @@ export async function rotateOwnKey({ clock, log }: EncryptionContext, key: OwnKe
 
 function encryptionOffError(tried: string): NetError {
   const remedy = "enable it with `dcos-net encryption set preferred`";
-  return new NetError("conflict", { tried, said: "encryption is off", remedy });
+  return new NetError("conflict", { tried, reason: "encryption is off", remedy });
 }

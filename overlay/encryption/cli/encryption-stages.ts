@@ -49,8 +49,8 @@ async function waitForStage(mode: EncryptionMode, target: EncryptionMode, option
   for (let printed = ""; ; await Bun.sleep(POLL_INTERVAL_MS)) {
     const status = await request();
     if (status.mode !== mode) {
-      const said = `a concurrent change set the mode to ${status.mode}`;
-      throw new NetError("conflict", { tried, said, remedy: "run the command again to replace that mode" });
+      const reason = `a concurrent change set the mode to ${status.mode}`;
+      throw new NetError("conflict", { tried, reason, remedy: "run the command again to replace that mode" });
     }
     const stopped = `${tried} (the mode is now ${mode})`;
     if (target === "required" && mode !== "required") requireNoObstacles(status, stopped, true);
@@ -61,7 +61,7 @@ async function waitForStage(mode: EncryptionMode, target: EncryptionMode, option
     if (target === "preferred" && hasSettled(pending.probing, now)) return status;
     if (now > deadline) {
       const remedy = `${pending.remedy}; then run the command again`;
-      throw new NetError("timeout", { tried: stopped, said: `still ${pending.step}${pending.cause}`, remedy });
+      throw new NetError("timeout", { tried: stopped, reason: `still ${pending.step}${pending.cause}`, remedy });
     }
     if (pending.step !== printed) note(pending.step);
     printed = pending.step;

@@ -88,7 +88,7 @@ async function setMode(app: App, mode: EncryptionMode, options: SetOptions): Pro
 async function rotate(app: App, selector: string | undefined, options: RotateOptions): Promise<void> {
   const { all = false, force = false, json = false } = options;
   if (all && selector !== undefined)
-    throw new UsageError("invalid", { tried: "rotate tunnel keys", said: "pass either a node or --all, not both" });
+    throw new UsageError("invalid", { tried: "rotate tunnel keys", reason: "pass either a node or --all, not both" });
   const { nodes } = await queryStatus(app, options);
   const names = nodes.map(({ id, name }) => ({ id, hostname: name }));
   const selected = selector === undefined ? undefined : resolveNodeId(selector, names);
@@ -99,7 +99,7 @@ async function rotate(app: App, selector: string | undefined, options: RotateOpt
   if (separated.length > 0) {
     throw new NetError("unavailable", {
       tried: "rotate tunnel keys",
-      said: `these nodes and this node are behind different NATs: ${formatList(separated)}`,
+      reason: `these nodes and this node are behind different NATs: ${formatList(separated)}`,
       remedy: "run the command on a node with a public address",
     });
   }
@@ -109,7 +109,7 @@ async function rotate(app: App, selector: string | undefined, options: RotateOpt
     if (result.pendingOn.length > 0) {
       throw new NetError("timeout", {
         tried: `complete the key rotation of ${name}`,
-        said: `the key was replaced, but these nodes do not use it yet: ${result.pendingOn.join(", ")}`,
+        reason: `the key was replaced, but these nodes do not use it yet: ${result.pendingOn.join(", ")}`,
         remedy: "run `dcos-net status` on these nodes; the agents continue in the background",
       });
     }

@@ -102,7 +102,7 @@ export class BpfDatapath implements Datapath {
     const link = this.#kernel.linkAt(index);
     if (link === undefined) {
       const tried = `attach the flow cache to link ${index}`;
-      throw new NetError("not-found", { tried, said: "the link does not exist", errno: "ENODEV" });
+      throw new NetError("not-found", { tried, reason: "the link does not exist", errno: "ENODEV" });
     }
     if (role === "tunnel" && !this.#canBypass(link)) return false;
     if (role === "uplink" && !this.#takesFromTunnel) {

@@ -89,7 +89,7 @@ export class PolicyAudit implements AuditOperations {
     this.#requirePolicy(tried, filter.policy);
     if (!this.#policies.current().policies.some(({ mode }) => mode === "audit")) {
       const remedy = "apply a policy with `mode: audit` and `ingress: []`, and let the tasks run";
-      throw new NetError("not-found", { tried, said: "the cluster has no audit policy", remedy });
+      throw new NetError("not-found", { tried, reason: "the cluster has no audit policy", remedy });
     }
     const { entries, ...coverage } = await this.#gather({ ...filter, outcome: "audited" });
     const steps = suggestPolicies({

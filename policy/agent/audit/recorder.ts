@@ -83,7 +83,7 @@ export class DenialRecorder {
     const { log, collector } = await this.#loading;
     // Until then, the traffic of known tasks would be recorded with bare addresses.
     if (this.#lease.index.isComplete) return { log, hasTable: await collector.collect() };
-    throw new NetError("unavailable", { tried: "read the denials", said: "the agent is still loading the tasks" });
+    throw new NetError("unavailable", { tried: "read the denials", reason: "the agent is still loading the tasks" });
   }
 
   findRefusal(context: Omit<CheckContext, "index">, flow: Flow): Refusal | undefined {

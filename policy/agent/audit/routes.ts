@@ -57,6 +57,6 @@ function readAge(seconds: string | undefined): { readonly maxAgeMs?: number } {
   return { maxAgeMs: 1000 * readNumber("since", seconds, { min: 1, max: 30 * 86_400, fallback: 0 }) };
 }
 
-function invalidQuery(said: string): NetError {
-  return new NetError("invalid", { tried: "read the query", said });
+function invalidQuery(reason: string): NetError {
+  return new NetError("invalid", { tried: "read the query", reason });
 }

@@ -53,7 +53,7 @@ export async function changeBinding(
     frameworks = applyRequest(before, request, tried);
     if (before.length === 0 && definition.list(bindingKind).size >= MAX_BINDINGS) {
       const remedy = "remove unused bindings, or combine them into subnets and wildcards";
-      throw new NetError("exhausted", { tried, said: `the cluster has ${MAX_BINDINGS} bindings`, remedy });
+      throw new NetError("exhausted", { tried, reason: `the cluster has ${MAX_BINDINGS} bindings`, remedy });
     }
     const binding = { target: key, frameworks };
     const others = listBindings(definition.list(bindingKind)).filter((each) => each.target !== key);
@@ -94,8 +94,8 @@ function rejectReserved(source: ChangeSource, target: string, tried: string): vo
   const nodes = [...source.facts.view.snapshot().nodes.values()].map(({ fact }) => fact);
   const owner = new ReservedAddresses(nodes, ranges).findOwner(range.ip);
   if (owner === undefined) return;
-  const said = `${formatIp(range.ip)} is ${owner}, so no label can use it`;
-  throw new NetError("invalid", { tried, said, remedy: "bind an unused address" });
+  const reason = `${formatIp(range.ip)} is ${owner}, so no label can use it`;
+  throw new NetError("invalid", { tried, reason, remedy: "bind an unused address" });
 }
 
 /** A mistyped list would lock out all of its groups. A name with a comma is accepted if a task has it. */
@@ -107,8 +107,8 @@ function rejectFrameworkList({ facts }: ChangeSource, names: readonly string[], 
       .some(({ body }) => body.framework.name === name);
   const list = names.find((name) => name.includes(",") && !isUsed(name));
   if (list === undefined) return;
-  const said = `no task has the group ${JSON.stringify(list)}`;
-  throw new NetError("invalid", { tried, said, remedy: "separate group names with spaces, not commas" });
+  const reason = `no task has the group ${JSON.stringify(list)}`;
+  throw new NetError("invalid", { tried, reason, remedy: "separate group names with spaces, not commas" });
 }
 
 function applyRequest(before: readonly string[], request: BindingRequest, tried: string): string[] {
@@ -117,7 +117,7 @@ function applyRequest(before: readonly string[], request: BindingRequest, tried:
   const removed = request.frameworks ?? before;
   const unknown = removed.find((name) => !before.includes(name));
   if (before.length > 0 && unknown === undefined) return before.filter((name) => !removed.includes(name));
-  const said =
+  const reason =
     before.length === 0 ? "the binding does not exist" : `the binding has no group ${JSON.stringify(unknown)}`;
-  throw new NetError("not-found", { tried, said, remedy: "see `dcos-net binding ls`" });
+  throw new NetError("not-found", { tried, reason, remedy: "see `dcos-net binding ls`" });
 }

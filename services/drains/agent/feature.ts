@@ -42,7 +42,10 @@ export const drainFeature: Feature = {
 function readDrained(state: ApiState, query: URLSearchParams): Drained {
   const { node, task } = readQuery(query, ["node", "task"]);
   if (!node === !task)
-    throw new NetError("invalid", { tried: COUNTING, said: "exactly one of the parameters node and task is required" });
+    throw new NetError("invalid", {
+      tried: COUNTING,
+      reason: "exactly one of the parameters node and task is required",
+    });
   const drains = listDrainEntries(state);
   if (node && drains.some(({ target, id }) => target === "node" && id === node)) return { node };
   const { inventory } = state.facts();
@@ -53,8 +56,8 @@ function readDrained(state: ApiState, query: URLSearchParams): Drained {
     ({ target, id, service }) => target === "task" && (keys.includes(id) || service === task),
   );
   if (task && named.length > 0) return { tasks: [...new Set(named.map(({ id }) => id))] };
-  const said = `the ${node ? "node" : "task"} is not drained`;
-  throw new NetError("not-found", { tried: COUNTING, said, remedy: "see `dcos-net drain ls`" });
+  const reason = `the ${node ? "node" : "task"} is not drained`;
+  throw new NetError("not-found", { tried: COUNTING, reason, remedy: "see `dcos-net drain ls`" });
 }
 
 async function countLocalConnections(context: FeatureContext, drained: Drained): Promise<ConnectionCounts> {

@@ -49,7 +49,7 @@ export async function changeDrain(state: ApiState, body: unknown): Promise<Chang
   const tried = "change a drain";
   const { target, id, ids: list, drain, force } = validateBody(drainRequest, body, tried, EXAMPLE);
   const ids = id === undefined ? list : list === undefined ? [id] : undefined;
-  if (ids === undefined) throw new NetError("invalid", { tried, said: "exactly one of id and ids is required" });
+  if (ids === undefined) throw new NetError("invalid", { tried, reason: "exactly one of id and ids is required" });
   const { inventory } = state.facts();
   const task = target === "task" ? inventory.registrations.get(ids.join()) : undefined;
   const name = task === undefined ? ids.join().slice(0, 100) : formatReplica(inventory.ofTask(task));

@@ -64,7 +64,7 @@ effect in both cases.`,
       )
       .action(async (word: string, options: Options) => {
         if (options.timeout !== undefined && !options.wait)
-          throw new UsageError("invalid", { tried: `drain the ${target}`, said: "--timeout requires --wait" });
+          throw new UsageError("invalid", { tried: `drain the ${target}`, reason: "--timeout requires --wait" });
         await (options.off ? cancel : start)(app, await select(app, word, options), options);
       });
   addTarget("node", "drain all tasks on the node that has this ID or name", selectNode);

@@ -72,9 +72,12 @@ export async function selectTasks(app: App, word: string, options: SelectOptions
   const ended = drains.flatMap((each) => (isWhole && each.service === service && !each.instance ? each.id : []));
   const ids = [...new Set([...replicas.flatMap(({ tasks }) => tasks), ...ended])];
   if (ids.length === 0 && found.length > 0)
-    throw new NetError("not-found", { tried, said: "the container has no task, so no load balancer sends it traffic" });
+    throw new NetError("not-found", {
+      tried,
+      reason: "the container has no task, so no load balancer sends it traffic",
+    });
   const remedy = options.off ? "use the ID from `dcos-net drain ls`" : "see `dcos-net ps`";
-  if (ids.length === 0) throw new NetError("not-found", { tried, said: "no task has this ID or name", remedy });
+  if (ids.length === 0) throw new NetError("not-found", { tried, reason: "no task has this ID or name", remedy });
   const skipped = found.filter(({ tasks }) => tasks.length === 0).map(formatInstance);
   if (skipped.length > 0 && !options.off && !options.json)
     app.out.note(escapeControls(`skipped, because no load balancer sends it traffic: ${formatList(skipped)}`));

@@ -138,7 +138,7 @@ export class HostProcess {
   #call(node: string, method: string, request: unknown, timeoutMs = DEFAULT_RPC_TIMEOUT_MS): Promise<unknown> {
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     const cancel = this.clock.schedule(timeoutMs, () => {
-      reject(new NetError("timeout", { tried: `call ${method} on node ${node}`, said: "the request timed out" }));
+      reject(new NetError("timeout", { tried: `call ${method} on node ${node}`, reason: "the request timed out" }));
     });
     const target = this.#network.hosts.find(({ id, blocksRpc }) => id === node && !blocksRpc && !this.#host.blocksRpc);
     const body = copyMessage(request);

@@ -76,7 +76,7 @@ export async function startReplica(network: Network, host: Host, options: Replic
       name: host.hostname ?? host.id,
       role: "agent",
       addresses: [host.ip],
-      wish: defaultAllocationRequest("agent"),
+      allocationRequest: defaultAllocationRequest("agent"),
       versions: {},
       ...(!isOutdated && { protocol: PROTOCOL }),
     },

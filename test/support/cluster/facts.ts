@@ -124,10 +124,10 @@ export function nodeFact(owner: string, authority: Partial<NodeAuthority> = {}, 
       name: `${owner}.example`,
       role: "agent",
       addresses: ["10.0.0.1"],
-      wish: { allocateSubnet: true, mesosBridge: true, dockerBridge: false },
+      allocationRequest: { allocateSubnet: true, mesosBridge: true, dockerBridge: false },
       versions: { "dcos-net": "0.1.0" },
       protocol: PROTOCOL,
-      speaks: { agents: [], ...authority },
+      authority: { agents: [], ...authority },
     },
   };
 }

@@ -15,7 +15,8 @@ export class MemoryEngine {
       read: async () => new Map([...this.entries].sort(([a], [b]) => (a < b ? -1 : 1))),
       write: async (writes) => {
         for (const { name, data } of writes) {
-          if (this.writesLeft-- <= 0) throw new NetError("unavailable", { tried: "write", said: "the engine failed" });
+          if (this.writesLeft-- <= 0)
+            throw new NetError("unavailable", { tried: "write", reason: "the engine failed" });
           if (data === undefined) this.entries.delete(name);
           else this.entries.set(name, data);
         }
@@ -29,7 +30,7 @@ export class MemoryEngine {
   attach(definition: ClusterDefinition): ClusterDefinition {
     const requireLeader = () => {
       if (this.#leader !== undefined) return this.#leader;
-      throw new NetError("unavailable", { tried: "reach the leader", said: "there is none" });
+      throw new NetError("unavailable", { tried: "reach the leader", reason: "there is none" });
     };
     definition.changes.attachEngine(() => ({
       name: "memory",

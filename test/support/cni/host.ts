@@ -166,5 +166,5 @@ function bytesOf(stdin: string | Uint8Array | object): Uint8Array {
 
 function bounded(bytes: Uint8Array, limit: number): Uint8Array {
   if (bytes.length <= limit) return bytes;
-  throw new NetError("invalid", { tried: "read standard input", said: `the content is larger than ${limit} bytes` });
+  throw new NetError("invalid", { tried: "read standard input", reason: `the content is larger than ${limit} bytes` });
 }

@@ -2,7 +2,7 @@
 export const TRIAL = { addresses: ["9.9.9.9"], ports: [{ container: 80, vips: ["/trial:80"] }] };
 
 /** The title, the definition of task `trial`, a pattern for the first failing hop, and the trace target. */
-export type BrokenTask = readonly [fault: string, said: object, named: RegExp, asked?: string];
+export type BrokenTask = readonly [fault: string, reason: object, named: RegExp, asked?: string];
 
 /** Faults that a trace detects without sending a packet. */
 export const BROKEN_TASKS: readonly BrokenTask[] = [

@@ -14,7 +14,7 @@ export interface Failure {
 export type Decide = () => Failure | undefined;
 
 function refusal({ errno }: Failure): NetError {
-  return new NetError("kernel", { tried: "send a kernel request", said: `${errno} (injected by the test)`, errno });
+  return new NetError("kernel", { tried: "send a kernel request", reason: `${errno} (injected by the test)`, errno });
 }
 
 /** Runs `action` with failure injection. */

@@ -47,7 +47,7 @@ export class MemoryDataplane implements Dataplane {
       this.log.push(`${change.do} ${name}`);
       this.onChange(`${change.do} ${name}`);
       if (this.refuses.has(name))
-        return new NetError("kernel", { tried: `${change.do} ${name}`, said: "no", errno: "EBUSY" });
+        return new NetError("kernel", { tried: `${change.do} ${name}`, reason: "no", errno: "EBUSY" });
       if (change.do === "put") this.services.set(name, change.service);
       else this.services.delete(name);
       return undefined;

@@ -242,9 +242,9 @@ function nodeOf(id: string, index: number, now: number): NodeFact {
       name: `${id}.shop.example`,
       role: isMaster ? "master" : "agent",
       addresses: [nodeAddress(index)],
-      wish: { allocateSubnet: true, mesosBridge: true, dockerBridge: true },
+      allocationRequest: { allocateSubnet: true, mesosBridge: true, dockerBridge: true },
       versions: { "dcos-net": "0.1.0", linux: "6.1.0-40-amd64" },
-      speaks: { agents: [id], ...(id === "m2" && { overlayEpoch: 3 }) },
+      authority: { agents: [id], ...(id === "m2" && { overlayEpoch: 3 }) },
     },
   };
 }

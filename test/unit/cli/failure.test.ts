@@ -3,7 +3,7 @@ import { formatFailure } from "../../../cli/failure.ts";
 import { NetError } from "../../../lib/error.ts";
 
 describe("a failed command", () => {
-  const details = { tried: "write /var/lib/dcos-net/tokens", said: "ENOSPC" };
+  const details = { tried: "write /var/lib/dcos-net/tokens", reason: "ENOSPC" };
 
   it("suggests a fix for a full disk", () => {
     expect(formatFailure(new NetError("io", details))).to.equal(

@@ -51,7 +51,7 @@ describe("findServingNodes", () => {
     add("silent", "unreachable");
     answering = ["left", "silent"];
     const release = requireNotServing(source, answering, { tried: "forget nodes", remedy: () => "" });
-    expect((await rejectionOf(release)).said).to.match(/^silent is serving without a reachable agent, so/);
+    expect((await rejectionOf(release)).reason).to.match(/^silent is serving without a reachable agent, so/);
   });
 
   it("does not count a failed probe as a dead host", async () => {

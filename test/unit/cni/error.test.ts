@@ -25,7 +25,10 @@ describe("toCniError", () => {
   }
 
   it("puts the operation and cause in the message and the remedy in the details", () => {
-    const error = toCniError(new NetError("kernel", { tried: "add link x", said: "EPERM", remedy: "be root" }), "ADD");
+    const error = toCniError(
+      new NetError("kernel", { tried: "add link x", reason: "EPERM", remedy: "be root" }),
+      "ADD",
+    );
     expect(error.message).to.equal("cannot add link x: EPERM");
     expect(error.details).to.equal("be root");
   });

@@ -318,7 +318,7 @@ describe("serve", () => {
     it("prints the CNI code for a NetError", () => {
       const error = new NetError("conflict", {
         tried: "map host port 80",
-        said: "held by c2",
+        reason: "held by c2",
         remedy: "choose another",
       });
       expect(errorOf(call({ stdin: NEWEST }, failing(error)))).to.deep.equal({
@@ -349,7 +349,7 @@ describe("serve", () => {
 
   describe("when its own streams fail", () => {
     const broken = () => {
-      throw new NetError("io", { tried: "write standard output", said: "EPIPE", errno: "EPIPE" });
+      throw new NetError("io", { tried: "write standard output", reason: "EPIPE", errno: "EPIPE" });
     };
 
     it("fails, and logs why, when standard output is closed", () => {
@@ -403,7 +403,7 @@ describe("serve", () => {
     it("never makes a call fail", () => {
       const { plugin } = recordingPlugin();
       const append = () => {
-        throw new NetError("permission", { tried: "append to the log", said: "EACCES" });
+        throw new NetError("permission", { tried: "append to the log", reason: "EACCES" });
       };
       const outcome = callPlugin(plugin, { env: { CNI_COMMAND: "DEL" }, files: { append } });
       expect(outcome).to.include({ exitCode: 0, stdout: "", stderr: "cannot append to the log: EACCES\n" });

@@ -77,7 +77,7 @@ describe("Docker networks that are bound to a cluster network", () => {
     const requests: object[] = [];
     plugin.createClusterNetwork = async (request) => {
       requests.push({ ...request, pending: plugin.driver.network.pendingOverlays() });
-      if (request.name === "late") throw new NetError("unavailable", { tried: "create late", said: "no leader" });
+      if (request.name === "late") throw new NetError("unavailable", { tried: "create late", reason: "no leader" });
       plugin.driver.overlays.set([...ALL, buildClosed("db", 4, { internal: true, project: "blog" })]);
     };
     await create("db", { network: "db", project: "blog" }, true);

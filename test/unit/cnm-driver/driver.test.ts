@@ -256,7 +256,7 @@ describe("the Docker drivers on their socket", () => {
     await live(BEFORE_JOIN);
     const before = [plugin.state(), names().join()];
     const generic = (options: object) => ({ ...CREATE_NETWORK, Options: { [GENERIC]: options } });
-    const invalid: readonly (readonly [method: string, body: object | string, said: string])[] = [
+    const invalid: readonly (readonly [method: string, body: object | string, reason: string])[] = [
       ["NetworkDriver.Join", "", "the request has no body"],
       ["NetworkDriver.Join", "{", "cannot decode"],
       ["NetworkDriver.Join", "[]", "not an object"],

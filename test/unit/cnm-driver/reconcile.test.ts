@@ -28,7 +28,7 @@ class ScriptedEngine implements Engine {
   /** The IDs of the networks whose endpoints were requested. */
   inspected: string[] = [];
   async networks(needsEndpoints: (network: EngineNetwork) => boolean = () => true) {
-    if (this.isAway) throw new NetError("unavailable", { tried: "list Docker networks", said: "ENOENT" });
+    if (this.isAway) throw new NetError("unavailable", { tried: "list Docker networks", reason: "ENOENT" });
     return this.present.map((network): EngineNetwork => {
       if (!needsEndpoints(network)) return { ...network, endpoints: [], idle: [], isPartial: true };
       this.inspected.push(network.id);

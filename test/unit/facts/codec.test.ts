@@ -200,7 +200,10 @@ describe("encodeFact and decodeFact", () => {
   });
 
   it("accept or cleanly reject any value in any field", async () => {
-    const samples = SAMPLES.map((fact) => ({ fact, places: listPaths(fact).filter((path) => path.length > 0) }));
+    const samples = SAMPLES.map((fact) => ({
+      fact,
+      places: listPaths(jsonOf(fact)).filter((path) => path.length > 0),
+    }));
     const change = fc
       .constantFrom(...samples)
       .chain(({ fact, places }) => fc.record({ fact: fc.constant(fact), path: fc.constantFrom(...places) }));

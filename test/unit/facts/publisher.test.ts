@@ -95,7 +95,7 @@ describe("Publisher", () => {
       write: (values) => {
         const next = new Map(held);
         for (const { key, value } of values) value === undefined ? next.delete(key) : next.set(key, value);
-        if (next.size > 5) throw new NetError("exhausted", { tried: "publish", said: "5 is the limit" });
+        if (next.size > 5) throw new NetError("exhausted", { tried: "publish", reason: "5 is the limit" });
         held.clear();
         for (const [key, value] of next) held.set(key, value);
       },

@@ -122,7 +122,7 @@ describe("the transport", () => {
     expect(outsider.node.members.present).to.equal(1);
     expect(first.logged).to.have.length(1);
     expect(String(first.logged[0]?.["address"])).to.contain("127.0.0.1");
-    expect(String(first.logged[0]?.["said"])).to.contain(foreign.primary.fingerprint.toHex());
+    expect(String(first.logged[0]?.["reason"])).to.contain(foreign.primary.fingerprint.toHex());
   });
 
   it("admits a node while a client holds more idle connections than its quota", async () => {

@@ -122,7 +122,7 @@ describe("ipam/allocate", () => {
     for (const requested of [[], [parseIp("10.0.0.77")]]) {
       const error = netErrorOf(() => allocate(scratch.store(), sets, eth0("a"), requested));
       expect(error.code).to.equal("conflict");
-      expect(error.said).to.equal(
+      expect(error.reason).to.equal(
         "failed to allocate for range 0: 10.0.0.2 has been allocated to a, duplicate allocation is not allowed",
       );
     }
@@ -197,7 +197,7 @@ describe("ipam/allocate", () => {
         const before = scratch.leases();
         const error = netErrorOf(() => allocate(scratch.store(), sets, eth0(owner), requested.map(parseIp)));
         expect(error.code).to.equal(code);
-        expect(error.said).to.contain(message);
+        expect(error.reason).to.contain(message);
         expect(scratch.leases()).to.deep.equal(before);
       });
     }
@@ -212,7 +212,7 @@ describe("ipam/allocate", () => {
       }
       const error = netErrorOf(() => allocate(scratch.store(), sets, eth0("late")));
       expect(error.code).to.equal("exhausted");
-      expect(error.said).to.equal(
+      expect(error.reason).to.equal(
         "failed to allocate for range 0: no IP addresses available in range set: 10.0.0.1-10.0.0.14 " +
           "(network net, 13 addresses; largest holders: busy (5 addresses), other (4 addresses), middle (3 addresses))",
       );
@@ -225,7 +225,7 @@ describe("ipam/allocate", () => {
         allocate(scratch.store(), sets, eth0(id));
         Bun.sleepSync(6);
       }
-      const { said: message } = netErrorOf(() => allocate(scratch.store(), sets, eth0("late")));
+      const { reason: message } = netErrorOf(() => allocate(scratch.store(), sets, eth0("late")));
       expect(message).to.contain("(network net, 5 addresses; one address per container, oldest holders: e, d, c)");
     });
 

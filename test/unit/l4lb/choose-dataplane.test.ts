@@ -8,7 +8,7 @@ import { MemoryDataplane } from "../../support/l4lb/vip-dataplane.ts";
 const kernel = openFake();
 const plane: Dataplane = new MemoryDataplane();
 const missing = (kind: DataplaneKind) => (): Dataplane => {
-  throw new NetError("unsupported", { tried: `open ${kind}`, said: "not in this kernel" });
+  throw new NetError("unsupported", { tried: `open ${kind}`, reason: "not in this kernel" });
 };
 
 describe("chooseDataplane", () => {

@@ -5,7 +5,7 @@ describe("NetError", () => {
   it("includes the operation, cause and remedy in its message", () => {
     const tried = "add route 10.0.0.0/8";
     expect(new NetError("kernel", { tried }).message).to.equal("cannot add route 10.0.0.0/8");
-    expect(new NetError("kernel", { tried, said: "EEXIST", remedy: "remove the other" }).message).to.equal(
+    expect(new NetError("kernel", { tried, reason: "EEXIST", remedy: "remove the other" }).message).to.equal(
       "cannot add route 10.0.0.0/8: EEXIST; remove the other",
     );
   });

@@ -31,8 +31,8 @@ export const natFeature: Feature = {
 
 function checkSettings({ config, isStatic }: CheckContext): void {
   if (describeOwnNat(config) === undefined) return;
-  const fail = (said: string, remedy: string): never => {
-    throw new NetError("invalid", { tried: OPERATION, said, remedy });
+  const fail = (reason: string, remedy: string): never => {
+    throw new NetError("invalid", { tried: OPERATION, reason, remedy });
   };
   if (isStatic || !profileOf(config).tunnel)
     fail("static clusters and the DC/OS mode cannot encrypt", "remove behind_nat and public_address");

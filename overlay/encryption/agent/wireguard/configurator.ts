@@ -90,7 +90,7 @@ export class DeviceConfigurator {
       if (!hasErrno(cause, "EADDRINUSE")) throw cause;
       throw new NetError("busy", {
         tried: "configure the WireGuard device",
-        said: `another program uses UDP port ${change.port}`,
+        reason: `another program uses UDP port ${change.port}`,
         remedy: `stop that program; \`ss -ulpn sport = ${change.port}\` shows its name`,
         cause,
       });

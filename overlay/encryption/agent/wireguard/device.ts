@@ -44,7 +44,7 @@ export class WireguardDevice {
     if (link === undefined || isWireguardLink(link)) return link;
     throw new NetError("conflict", {
       tried: "create the WireGuard device",
-      said: `${WIREGUARD_DEVICE} is a ${link.kind ?? "hardware"} link`,
+      reason: `${WIREGUARD_DEVICE} is a ${link.kind ?? "hardware"} link`,
       remedy: "rename or delete the link",
     });
   }
@@ -83,7 +83,7 @@ export class WireguardDevice {
     const pid = findListenerPid(this.socketPath);
     const running = pid === undefined ? undefined : identifyProcess(pid);
     if (running && !(await terminateProcesses(() => [running].filter(isAlive), GRACE_MS))) {
-      throw new NetError("busy", { tried: "stop wireguard-go", said: "the process did not exit" });
+      throw new NetError("busy", { tried: "stop wireguard-go", reason: "the process did not exit" });
     }
     // A process that was not found, for example in another PID namespace, exits when its link is deleted.
     for (const error of this.#kernel.attempt(this.#listLinks().map(({ name }) => ({ do: "link.delete", dev: name })))) {
@@ -121,7 +121,7 @@ export class WireguardDevice {
     const problem = findEncryptionProblem(this.#kernel);
     const tried = "start wireguard-go";
     if (problem !== undefined || program === undefined) {
-      throw new NetError("unsupported", { tried, ...(problem && { said: problem.cause, remedy: problem.remedy }) });
+      throw new NetError("unsupported", { tried, ...(problem && { reason: problem.cause, remedy: problem.remedy }) });
     }
     // In the foreground, the process itself creates the socket, which then identifies the process. The output is
     // discarded, because a pipe would end the process after the agent has exited.
@@ -133,11 +133,11 @@ export class WireguardDevice {
     const hasExited = () => (child.exitCode ?? child.signalCode) !== null;
     await pollUntil(systemClock, START_TIMEOUT_MS, () => hasExited() || this.hasProcess());
     if (this.hasProcess()) return child.pid;
-    const said = hasExited()
+    const reason = hasExited()
       ? `the process ended (${child.exitCode ?? child.signalCode})`
       : "the process did not start";
     child.kill("SIGKILL");
-    throw new NetError("unavailable", { tried, said, remedy: `run \`${command.join(" ")}\` to see the cause` });
+    throw new NetError("unavailable", { tried, reason, remedy: `run \`${command.join(" ")}\` to see the cause` });
   }
 }
 

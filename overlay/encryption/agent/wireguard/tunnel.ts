@@ -279,9 +279,9 @@ export class EncryptedTunnel implements RunningFeature {
   }
 
   #handleFailure(error: unknown): void {
-    const { tried, said, remedy } =
-      error instanceof NetError ? error : { tried: "", said: undefined, remedy: undefined };
-    const cause = said === undefined ? messageOf(error) : `cannot ${tried}: ${said}`;
+    const { tried, reason, remedy } =
+      error instanceof NetError ? error : { tried: "", reason: undefined, remedy: undefined };
+    const cause = reason === undefined ? messageOf(error) : `cannot ${tried}: ${reason}`;
     if (cause !== this.#deviceProblem?.cause)
       this.#options.log.error("WireGuard reconciliation failed", { problem: cause });
     this.#deviceProblem = { cause, remedy: remedy ?? "check the agent's log; the agent retries automatically" };

@@ -36,8 +36,8 @@ export function openUapi(socketPath: string, timeoutMs = REQUEST_TIMEOUT_MS): Wi
 /** Returns the response without its status line. */
 async function request(path: string, lines: readonly string[], tried: string, timeoutMs: number): Promise<string> {
   const { promise, resolve, reject } = Promise.withResolvers<string>();
-  const fail = (said: string, errno?: string) =>
-    reject(new NetError("unavailable", { tried, said, ...(errno !== undefined && { errno }) }));
+  const fail = (reason: string, errno?: string) =>
+    reject(new NetError("unavailable", { tried, reason, ...(errno !== undefined && { errno }) }));
   const timer = setTimeout(() => fail(`no response within ${timeoutMs / 1000} s`, "ETIMEDOUT"), timeoutMs);
   const socket = connect(path, () => socket.write(`${lines.join("\n")}\n\n`));
   let text = "";
@@ -52,7 +52,7 @@ async function request(path: string, lines: readonly string[], tried: string, ti
     const response = await promise;
     const status = response.lastIndexOf("errno=");
     const errno = Math.abs(Number(response.slice(status + "errno=".length)));
-    if (status < 0 || Number.isNaN(errno)) throw new NetError("unavailable", { tried, said: "unexpected response" });
+    if (status < 0 || Number.isNaN(errno)) throw new NetError("unavailable", { tried, reason: "unexpected response" });
     if (errno !== 0) throw errnoError(errno, { tried });
     return response.slice(0, status);
   } finally {

@@ -217,7 +217,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
         failuresInARow: 3,
         hasSucceeded: false,
         failure: {
-          said: "cannot set link vtep1024 up: Address already in use",
+          reason: "cannot set link vtep1024 up: Address already in use",
           remedy:
             "find the program or VXLAN link that uses UDP port 64000 with `ss -ulpn sport = :64000`, and stop or remove it; the agent retries automatically",
         },
@@ -227,8 +227,8 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   unassigned: [{ cluster: { ...CLUSTER, hasAssignment: false }, overlay: { ...OVERLAY, hasSucceeded: false } }],
   "overlay-missing": [{ overlay: { ...OVERLAY, hasSucceeded: false } }],
   "overlay-refused": [
-    { overlay: { ...OVERLAY, refusals: [{ overlay: "dcos", said: "the address pool is exhausted" }] } },
-    { overlay: { ...OVERLAY, refusals: [{ said: "vtep_subnet is exhausted" }] } },
+    { overlay: { ...OVERLAY, refusals: [{ overlay: "dcos", reason: "the address pool is exhausted" }] } },
+    { overlay: { ...OVERLAY, refusals: [{ reason: "vtep_subnet is exhausted" }] } },
   ],
   "overlay-limited": [
     { overlay: { ...OVERLAY, warnings: ["IPv6 is disabled for overlay dcos6: this kernel runs without IPv6"] } },

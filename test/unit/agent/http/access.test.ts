@@ -25,7 +25,7 @@ describe("API write access", () => {
       return undefined;
     } catch (error) {
       expect(error).to.be.instanceOf(HttpError).that.includes({ status: 403, code: "permission" });
-      return (error as HttpError).said;
+      return (error as HttpError).reason;
     }
   }
 

@@ -84,7 +84,7 @@ describe("API request bodies", () => {
     [[], "expected an object, got an array"],
   ] as const) {
     it(`reports ${message}`, async () => {
-      expect(await rejectionOf(writePool(setUp().state, body))).to.include({ status: 400, said: message });
+      expect(await rejectionOf(writePool(setUp().state, body))).to.include({ status: 400, reason: message });
     });
   }
 

@@ -10,9 +10,9 @@ describe("API error causes", () => {
     [L4LB_IS_OFF, isL4lbUnavailable, "unavailable", "the setting l4lb is off"],
   ] as const) {
     it(`keeps "${message}" compatible with released agents and clients`, () => {
-      expect(matches(new NetError(code, { tried: "query", said: message }))).to.equal(true);
+      expect(matches(new NetError(code, { tried: "query", reason: message }))).to.equal(true);
       expect(sent).to.equal(message);
-      expect(matches(new NetError(code, { tried: "query", said: "other" }))).to.equal(false);
+      expect(matches(new NetError(code, { tried: "query", reason: "other" }))).to.equal(false);
     });
   }
 });

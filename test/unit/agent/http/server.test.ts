@@ -40,7 +40,7 @@ function openConnection(port: number) {
   });
   socket.once("close", () => resolve());
   socket.on("error", () => {});
-  return { socket, closed, said: () => text };
+  return { socket, closed, output: () => text };
 }
 
 describe("the HTTP API on a loopback port", () => {
@@ -335,7 +335,7 @@ describe("the HTTP API on a loopback port", () => {
 
   it("disconnects a client that sends too slowly", async () => {
     const timers = clock.pending();
-    const { socket, said: output, closed } = openConnection(api.port);
+    const { socket, output, closed } = openConnection(api.port);
     socket.write("POST /v1/nodes/forget HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n");
     socket.write("Content-Length: 100\r\n\r\n{");
     while (clock.pending() === timers) await Bun.sleep(5);
@@ -365,7 +365,7 @@ describe("the HTTP API on a loopback port", () => {
   });
 
   it("closes the connection after an oversized request, with or without Content-Length", async () => {
-    const { socket, said: output, closed } = openConnection(api.port);
+    const { socket, output, closed } = openConnection(api.port);
     socket.write("POST /v1/nodes/forget HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n");
     socket.write("Transfer-Encoding: chunked\r\n\r\n");
     const piece = `10000\r\n${"x".repeat(0x10000)}\r\n`;
@@ -391,7 +391,7 @@ describe("the HTTP API on a loopback port", () => {
   it("binds only its configured address and releases the port on stop", async () => {
     const { port } = api;
     const elsewhere = rejectionOf(requestApi({ address: "127.0.0.2", port }, "/v1/version"));
-    expect((await elsewhere).said).to.equal("connection refused");
+    expect((await elsewhere).reason).to.equal("connection refused");
     await api.stop();
     expect(await rejectionOf(requestApi({ address: "127.0.0.1", port }, "/v1/version"))).to.include({
       code: "unavailable",
@@ -440,7 +440,7 @@ describe("the HTTP API on a loopback port", () => {
       expect(await requestApi(at(), "/v1/version")).to.deep.equal({ Service: "dcos-net", Version: VERSION });
       const error = await rejectionOf(requestApi(at(), "/v1/nodes/forget", { nodes: ["nobody"] }));
       expect(error).to.be.instanceOf(NetError);
-      expect(error).to.include({ code: "not-found", tried: "forget nodes", said: "unknown node ID nobody" });
+      expect(error).to.include({ code: "not-found", tried: "forget nodes", reason: "unknown node ID nobody" });
     });
 
     it("concatenates pages", async () => {
@@ -469,7 +469,7 @@ describe("the HTTP API on a loopback port", () => {
         const { port = 0 } = other;
         const error = await rejectionOf(requestApi({ address: "127.0.0.1", port }, "/v1/nodes"));
         expect(error).to.include({ code: "unsupported" });
-        expect(error.said).to.include("not a dcos-net agent");
+        expect(error.reason).to.include("not a dcos-net agent");
       } finally {
         await other.stop(true);
       }

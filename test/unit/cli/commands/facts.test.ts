@@ -29,7 +29,8 @@ describe("dcos-net facts", () => {
 
   it("filters by kind and owner", async () => {
     const { output } = await run("--kind", "node", "--owner", "n2", "--json");
-    expect(JSON.parse(output)).to.deep.equal([nodeFact("n2")]);
+    const { allocationRequest: wish, authority: speaks, ...body } = nodeFact("n2").body;
+    expect(JSON.parse(output)).to.deep.equal([{ ...nodeFact("n2"), body: { ...body, wish, speaks } }]);
   });
 
   it("rejects an unknown kind as a usage error", async () => {

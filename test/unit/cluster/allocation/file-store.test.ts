@@ -92,7 +92,7 @@ describe("fileStore", () => {
       let calls = -1;
       const breaking = counting(() => {
         calls += 1;
-        if (calls === broken) throw new NetError("io", { tried: "go on", said: "the power is out" });
+        if (calls === broken) throw new NetError("io", { tried: "go on", reason: "the power is out" });
       });
       const outcome = await commitOnce(breaking, file, whole);
       reached = Math.max(reached, calls);

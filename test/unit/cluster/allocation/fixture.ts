@@ -104,7 +104,7 @@ export class MemoryTerm implements Term {
 }
 
 export function failure(code: "conflict" | "unavailable", message: string): NetError {
-  return new NetError(code, { tried: "store", said: message });
+  return new NetError(code, { tried: "store", reason: message });
 }
 
 /** Returns a record's exclusive resources. */

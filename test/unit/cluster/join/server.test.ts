@@ -149,7 +149,7 @@ describe("the join server", () => {
 
   it("returns the rejection reason to the host", async () => {
     buildResponse = () => {
-      throw new NetError("conflict", { tried: "let it in", said: "it is a copy\n", remedy: "clean it" });
+      throw new NetError("conflict", { tried: "let it in", reason: "it is a copy\n", remedy: "clean it" });
     };
     expect(await refusal(sendJoin())).to.equal(`cannot join through ${endpoint}: it is a copy?; clean it`);
     expect(tokens.list()[0]?.joined).to.deep.equal([]);

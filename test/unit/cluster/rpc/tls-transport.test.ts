@@ -87,7 +87,7 @@ describe("peer RPC over TLS", () => {
     const outdated = await start("outdated", { secret: "an earlier secret of this cluster" });
     outdated.peers.trust.identities.replace("server", server.peers.trust.advertisement().identity);
     server.definition.merge(outdated.definition.records().filter(({ key }) => key === "outdated"));
-    expect((await failureOf(echo(outdated))).said).to.match(/^this node has neither/);
+    expect((await failureOf(echo(outdated))).reason).to.match(/^this node has neither/);
     expect(served).to.equal(0);
   });
 
@@ -123,7 +123,7 @@ describe("peer RPC over TLS", () => {
   });
 
   it("reports handler errors, missing methods, timeouts and shutdown", async () => {
-    const error = new NetError("busy", { tried: "echo", said: "not now", remedy: "wait" });
+    const error = new NetError("busy", { tried: "echo", reason: "not now", remedy: "wait" });
     const cancel = server.peers.rpc.handle(ECHO, () => Promise.reject(error));
     expect(await failureOf(echo(client))).to.include({ code: "busy", message: error.message });
     cancel();
@@ -133,7 +133,7 @@ describe("peer RPC over TLS", () => {
     const pending = failureOf(echo(client));
     expect((await failureOf(client.peers.rpc.call("server", { ...ECHO, timeoutMs: 50 }, ""))).code).to.equal("timeout");
     await client.peers.stop();
-    expect((await pending).said).to.include("stopping");
+    expect((await pending).reason).to.include("stopping");
     resolve("");
   });
 

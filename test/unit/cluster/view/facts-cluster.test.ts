@@ -119,7 +119,7 @@ describe("a cluster built from facts", () => {
     const claim = (epoch: number): Fact => ({
       ...head,
       version: 10 + epoch,
-      body: { ...body, speaks: { agents: [], overlayEpoch: epoch } },
+      body: { ...body, authority: { agents: [], overlayEpoch: epoch } },
     });
     view.apply([{ type: "put", fact: claim(3) }]);
     expect(hasCompleteAssignments(view.snapshot())).to.equal(false);

@@ -17,7 +17,7 @@ describe("the record of a failed refresh", () => {
   afterEach(() => rmSync(directory, { recursive: true }));
 
   it("keeps the cause and the fix until a refresh succeeds", async () => {
-    const error = new NetError("invalid", { tried: "read a.json", said: "bad MTU", remedy: "fix it" });
+    const error = new NetError("invalid", { tried: "read a.json", reason: "bad MTU", remedy: "fix it" });
     expect(await fail(error)).to.equal(error.message);
     expect(readRefreshFailure(files, path)).to.include({ cause: "cannot read a.json: bad MTU", remedy: "fix it" });
     await recordRefresh(files, async () => {}, path);
@@ -26,7 +26,7 @@ describe("the record of a failed refresh", () => {
 
   it("omits the advice to repeat the command", async () => {
     for (const advice of [", then rerun this command", ", then rerun this command to resume", ", then try again"]) {
-      await fail(new NetError("invalid", { tried: "read a.json", said: "empty", remedy: `fix it${advice}` }));
+      await fail(new NetError("invalid", { tried: "read a.json", reason: "empty", remedy: `fix it${advice}` }));
       expect(readRefreshFailure(files, path)?.remedy).to.equal("fix it");
     }
   });

@@ -75,7 +75,7 @@ describe("migration steps", () => {
 describe("the error for an agent that is not ready", () => {
   it("gives the remedy of a rejection, because another attempt cannot succeed", () => {
     const findings = [{ kind: "node-untrusted", cause: "removed", remedy: "rejoin" } as Finding];
-    expect(notReadyError({ news: [], findings }, "agent")).to.include({ said: "removed", remedy: "rejoin" });
+    expect(notReadyError({ news: [], findings }, "agent")).to.include({ reason: "removed", remedy: "rejoin" });
   });
 
   for (const [kind, role, fix] of [

@@ -5,7 +5,7 @@ import type { Hop } from "../../../../diagnosis/trace/hop.ts";
 import { NetError } from "../../../../lib/error.ts";
 
 function hopFor(url: string, output: string): Hop {
-  const error = new NetError("unavailable", { tried: `fetch ${url}`, said: output });
+  const error = new NetError("unavailable", { tried: `fetch ${url}`, reason: output });
   return interpretFetchError(url, JSON.stringify(toErrorJson(error, [])));
 }
 

@@ -400,7 +400,7 @@ describe("task updates from multiple sources", () => {
     const shown: string[] = [];
     const state = (): string => {
       const { workloads, nodes } = view.snapshot();
-      return `${workloads.size} of ${[...nodes.values()].flatMap(({ fact }) => fact.body.speaks.agents)}`;
+      return `${workloads.size} of ${[...nodes.values()].flatMap(({ fact }) => fact.body.authority.agents)}`;
     };
     // Simulate DNS and virtual IP updates that use a full time slice per batch.
     const unsubscribe = view.subscribe(() => clock.spend(10));

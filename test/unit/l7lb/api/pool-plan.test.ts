@@ -203,7 +203,7 @@ describe("a port conflict between pools", () => {
     await write("create", buildDefinition("one", [80]));
     const conflict = "port 80 is used by pool one on a";
     const pool = buildDefinition("two", [80, 81]);
-    expect(await rejectionOf(write("create", pool))).to.include({ code: "conflict", said: conflict });
+    expect(await rejectionOf(write("create", pool))).to.include({ code: "conflict", reason: conflict });
     expect(state.pools().has("two")).to.equal(false);
     expect((await write("create", pool, { force: true })).warnings).to.deep.equal([conflict]);
     expect((await write("update", buildDefinition("two", [80]))).warnings).to.deep.equal([conflict]);

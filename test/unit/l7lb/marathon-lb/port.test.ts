@@ -4,12 +4,12 @@ import { type LabelProblem, readPort } from "../../../../l7lb/marathon-lb/port.t
 function read(labels: Record<string, string>) {
   const problems: LabelProblem[] = [];
   const output = readPort(labels, 0, (problem) => problems.push(problem));
-  return { said: output, problems };
+  return { reason: output, problems };
 }
 
 describe("readPort", () => {
   it("parses values as marathon-lb does", () => {
-    const { said: output, problems } = read({
+    const { reason: output, problems } = read({
       HAPROXY_GROUP: "external, internal",
       HAPROXY_0_VHOST: "Shop.Example.com, www.example.com  *.example.org",
       HAPROXY_0_PATH: "-i /Cart /checkout",
@@ -65,7 +65,7 @@ describe("readPort", () => {
   ];
   for (const [name, value, closes] of BAD) {
     it(`reports ${name}=${value} and still parses the other labels`, () => {
-      const { said: output, problems } = read({
+      const { reason: output, problems } = read({
         HAPROXY_GROUP: "external",
         HAPROXY_0_STICKY: "true",
         [`HAPROXY_0_${name}`]: value,

@@ -100,7 +100,7 @@ describe("document parser", () => {
   for (const [title, content, line, column, message] of INVALID_DOCUMENTS) {
     it(`rejects ${title} with the position and cause`, () => {
       const error = errorIn(content);
-      expect(error.said).to.match(message);
+      expect(error.reason).to.match(message);
       expect(error.position).to.deep.equal({ line, column });
     });
   }

@@ -28,6 +28,6 @@ describe("deeply nested input", () => {
     const headers = { "Content-Type": "application/json" };
     const request = new Request("http://localhost/v1/pools", { method: "POST", headers, body: nest(30_000) });
     const error = await readJson(request, "POST /v1/pools").catch((each) => each);
-    expect(error).to.include({ status: 400 }).and.have.property("said").that.includes(MESSAGE);
+    expect(error).to.include({ status: 400 }).and.have.property("reason").that.includes(MESSAGE);
   });
 });

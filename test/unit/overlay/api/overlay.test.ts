@@ -160,7 +160,7 @@ describe("POST /overlay-master/agents/delete", () => {
   it("rejects the whole request with 409 if a node is alive", async () => {
     const error = await refused(leading(), { agents: ["172.17.0.3", "172.17.0.4"] });
     expect(error).to.include({ code: "busy" });
-    expect(error.said).to.include("172.17.0.4 (a4)");
+    expect(error.reason).to.include("172.17.0.4 (a4)");
   });
 
   it("removes a host that serves without its agent only by force", async () => {
@@ -195,14 +195,14 @@ describe("POST /overlay-master/agents/delete", () => {
   it("explains why the overlay has no leader", async () => {
     const sample = leading();
     sample.master = { network: network(), leading: undefined, problem: "the store is away" };
-    expect((await refused(sample, { agents: ["172.17.0.3"] })).said).to.include("the store is away");
+    expect((await refused(sample, { agents: ["172.17.0.3"] })).reason).to.include("the store is away");
   });
 
   it("propagates store errors", async () => {
     const sample = leading();
-    sample.forget = () => Promise.reject(new NetError("unavailable", { tried: "store", said: "it broke" }));
+    sample.forget = () => Promise.reject(new NetError("unavailable", { tried: "store", reason: "it broke" }));
     const error = await rejectionOf(deleteAgents(sample.state, { agents: ["172.17.0.3"] }));
-    expect(error).to.include({ code: "unavailable", said: "it broke" });
+    expect(error).to.include({ code: "unavailable", reason: "it broke" });
   });
 });
 
@@ -230,7 +230,7 @@ describe("POST /v1/nodes/forget", () => {
   it("rejects the whole request if a node is alive", async () => {
     const error = await refused(leading(), { nodes: ["a3", "a4"] });
     expect(error).to.include({ code: "busy" });
-    expect(error.said).to.match(/^a4 may be alive/);
+    expect(error.reason).to.match(/^a4 may be alive/);
     expect(await refused(leading(), { nodes: ["m1"] })).to.include({ code: "busy" });
   });
 
@@ -244,7 +244,7 @@ describe("POST /v1/nodes/forget", () => {
 
   it("rejects an unknown node", async () => {
     const error = await refused(leading(), { nodes: ["a3", "a33"] });
-    expect(error).to.include({ code: "not-found", said: "unknown node ID a33" });
+    expect(error).to.include({ code: "not-found", reason: "unknown node ID a33" });
   });
 
   it("rejects a malformed body", async () => {

@@ -71,7 +71,7 @@ describe("a node's count of connections to a drained node", () => {
 describe("the progress of a drain", () => {
   it("adds up the counts, and names every node without one", async () => {
     const rpc = new RpcDispatcher("self", async (node) => {
-      if (node === "full") throw new NetError("busy", { tried: "call", said: "too many requests" });
+      if (node === "full") throw new NetError("busy", { tried: "call", reason: "too many requests" });
       if (node === "frozen") throw new NoResponseError("timeout", "call", "the request timed out");
       return node === "busy" ? { l4: 2, l7: 1 } : { l4: 0, l7: 0 };
     });

@@ -76,7 +76,7 @@ describe("layer 7 in the web UI of a node without a load balancer", () => {
   it("names each node that is unreachable, starting or cut short", async () => {
     addApplication("shop");
     addApplication("wiki");
-    const unsupported = new NetError("unsupported", { tried: "call", said: "no such method" });
+    const unsupported = new NetError("unsupported", { tried: "call", reason: "no such method" });
     const state = withBalancers({ a1: { ...report([backend()]), omitted: 2 }, a2: report([]), a3: unsupported });
     cluster.lose("a2");
     expect(await listRows(state)).to.deep.equal([

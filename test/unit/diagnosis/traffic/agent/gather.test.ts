@@ -57,7 +57,7 @@ describe("gathering traffic", () => {
       answerWith(working, { overflow: "full" }),
       answerWith(working, { problem: "off", pairs: [] }),
       new NetError("unsupported", { tried: "call" }),
-      new NetError("timeout", { tried: "call", said: "timed out" }),
+      new NetError("timeout", { tried: "call", reason: "timed out" }),
     ]);
     const states = ["n0 overflowed", "n1 not-counting", "n2 not-counting", "n3 no-response"];
     expect([incomplete.map(({ name, state }) => `${name} ${state}`), nodes.length]).to.deep.equal([states, 1]);

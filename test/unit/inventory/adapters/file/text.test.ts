@@ -15,7 +15,7 @@ function tasksOf(text: string): readonly Task[] {
   return content.tasks;
 }
 
-function problemOf(text: string): { line: number; key: string; said: string } {
+function problemOf(text: string): { line: number; key: string; reason: string } {
   const content = read(text);
   const problem = "problem" in content ? content.problem : content.refused[0];
   if (problem === undefined) throw new Error("was taken");
@@ -134,14 +134,14 @@ tasks:
   for (const [title, text, line, key, message] of REFUSED) {
     it(`rejects ${title}, with line and key`, () => {
       const problem = problemOf(text);
-      expect(problem.said).to.match(message);
+      expect(problem.reason).to.match(message);
       expect({ line: problem.line, key: problem.key }).to.deep.equal({ line, key });
     });
   }
 
   it("returns valid tasks even if others are invalid", () => {
     const content = read("tasks:\n- name: a\n- 7\n- {name: b, port: 1}\n- name: c\n- {id: [], name: d}\n");
-    if ("problem" in content) throw new Error(content.problem.said);
+    if ("problem" in content) throw new Error(content.problem.reason);
     expect(content.tasks.map(({ id, name }) => [id, name])).to.deep.equal([
       ["shop.0", "a"],
       ["shop.3", "c"],
@@ -156,12 +156,12 @@ tasks:
   it("rejects invalid UTF-8 and unbounded alias expansion", () => {
     const bytes = readDefinitions(new Uint8Array([0xff]), "x", AGENT);
     const message = "invalid UTF-8 character: save the file as plain text in UTF-8";
-    expect(bytes).to.deep.equal({ problem: { line: 1, column: 1, key: "", said: message } });
+    expect(bytes).to.deep.equal({ problem: { line: 1, column: 1, key: "", reason: message } });
     const levels = Array.from(
       { length: 12 },
       (_, index) => `l${index + 1}: &l${index + 1} [${`*l${index}, `.repeat(9)}]`,
     );
-    expect(problemOf(`l0: &l0 [x]\n${levels.join("\n")}\n`).said).to.match(/alias/i);
+    expect(problemOf(`l0: &l0 [x]\n${levels.join("\n")}\n`).reason).to.match(/alias/i);
   });
 
   it("never returns a task that other nodes would reject", async () => {
