@@ -2,6 +2,7 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, write
 import { join } from "node:path";
 import { expect } from "chai";
 import { statusPath } from "../../agent/status/status-file.ts";
+import { asList, readArray, readMember } from "../../lib/formats/lenient-json.ts";
 import { describeShape } from "../released/output.ts";
 import { callFirstNode, type RpcCapture } from "../released/record-rpc.ts";
 import { setCurrentBootId } from "../released/recording.ts";
@@ -128,8 +129,13 @@ for (const recorded of RECORDED) {
       });
 
       it("answer the recorded peer RPC requests with the same identity and fields", async () => {
+        let listed: string[] = [];
         for (const capture of JSON.parse(readFileSync(join(recorded, "rpc.json"), "utf8")) as RpcCapture[]) {
-          const { serverKey, reply } = await callFirstNode(lab, capture.request);
+          // Like a peer, the test fetches the records that the node has listed.
+          const isFetch = capture.request.method === "definition.fetch";
+          const request = isFetch ? { ...capture.request, body: { ids: listed } } : capture.request;
+          const { serverKey, reply } = await callFirstNode(lab, request);
+          listed = readArray(readMember(reply, "body"), "hashes").map((pair) => String(asList(pair)[0]));
           expect(serverKey).to.equal(capture.serverKey);
           expect(describeShape(reply), capture.request.method).to.include.members(describeShape(capture.reply));
         }
