@@ -3,19 +3,23 @@ import { systemClock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import { type HttpRequest, type HttpResponse, serveHttp } from "../lib/listeners/http-server.ts";
 import { listenAt } from "../lib/listeners/socket-file.ts";
+import { pollUntil, sleep } from "../lib/scheduling/poll.ts";
 import { withTimeLimit } from "../lib/scheduling/time-limit.ts";
 import { errorResponse, type PluginResponse } from "./answer.ts";
 
 /** Maximum body size in bytes, about ten times the size of a request with 1,000 port mappings. */
 const BODY_LIMIT = 1 << 20;
 const BODY_TIMEOUT_MS = 15_000;
+const DRAIN_MS = 3000;
+/** Lets the server accept the connections that the kernel has queued. */
+const ACCEPT_MS = 10;
 const CONTENT_TYPE = "application/vnd.docker.plugins.v1.2+json";
 
 /** Handles a plugin method call. */
 export type CallHandler = (method: string, text: string) => Promise<PluginResponse>;
 
 export interface PluginSocket {
-  /** Stops listening and removes the socket file, unless a newer process has replaced it. */
+  /** Removes the socket file, unless a newer process has replaced it, and completes the calls in progress. */
   close(): Promise<void>;
 }
 
@@ -32,6 +36,9 @@ export function openPluginSocket(path: string, handler: CallHandler): PluginSock
   return {
     async close() {
       remove();
+      // Docker retries a call that finds no socket, but it loses the body of a call that is interrupted.
+      await sleep(systemClock, ACCEPT_MS);
+      await pollUntil(systemClock, DRAIN_MS, () => server.connections === 0);
       server.stop();
     },
   };
@@ -53,7 +60,7 @@ async function handleRequest(request: HttpRequest, handler: CallHandler): Promis
 }
 
 function toHttpResponse({ status, body }: PluginResponse): HttpResponse {
-  // After an error, part of the request body may be unread, so the connection cannot be reused.
-  const headers = { "Content-Type": CONTENT_TYPE, ...(status !== 200 && { Connection: "close" }) };
+  // Docker could send a call on an idle connection just as the agent stops.
+  const headers = { "Content-Type": CONTENT_TYPE, Connection: "close" };
   return { status, body: JSON.stringify(body), headers };
 }

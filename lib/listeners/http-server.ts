@@ -45,6 +45,8 @@ export type HttpHandler = (
 export interface HttpServer {
   /** Resolves to the TCP port, or 0 for a Unix socket. Rejects if the address cannot be bound. */
   readonly listening: Promise<number>;
+  /** The number of open connections. */
+  readonly connections: number;
   /** Closes the listener and all connections. */
   stop(): void;
 }
@@ -62,6 +64,7 @@ export function serveHttp(
     Socket,
     { readonly slot: ConnectionSlot; readonly client: string; pending: number }
   >();
+  let open = 0;
   // The limiter replaces the server's own timeouts.
   const server = createServer({ headersTimeout: 0, requestTimeout: 0, keepAliveTimeout: 0 });
   server.on("connection", (socket: Socket) => {
@@ -71,7 +74,11 @@ export function serveHttp(
     const slot = limiter.admit(client, () => socket.destroy());
     if (slot === undefined) return;
     connections.set(socket, { slot, client, pending: 0 });
-    socket.once("close", slot.release);
+    open++;
+    socket.once("close", () => {
+      open--;
+      slot.release();
+    });
   });
   server.on("request", async (incoming, outgoing) => {
     const { socket } = incoming;
@@ -91,6 +98,9 @@ export function serveHttp(
   });
   return {
     listening,
+    get connections() {
+      return open;
+    },
     stop() {
       server.close();
       limiter.closeAll();

@@ -86,9 +86,13 @@ atFullLevel(() => {
 
       /** A container must also be able to start while the agent restarts. */
       async function install(host: SystemdHost, deb: string): Promise<void> {
-        await host.must(`rm -f /tmp/installed
-        (until [ -e /tmp/installed ]; do docker run --rm --network blog_default busybox /bin/sh -c : || exit 1; done) &
-        dpkg --install ${deb}; touch /tmp/installed; wait $!`);
+        const start = "docker run --rm --network blog_default busybox /bin/sh -c : 2>>/tmp/errors";
+        const errors = await host.must(`rm -f /tmp/installed /tmp/errors
+          (until [ -e /tmp/installed ]; do ${start} || :; done) &
+          dpkg --install ${deb} >&2; touch /tmp/installed; wait $!; cat /tmp/errors`);
+        // The previous release drops the one call that it is handling when it stops.
+        const dropped = deb === released ? "" : /^.*the request has no body.*$/m;
+        expect(errors.replace(dropped, ""), `container starts on ${host.name}`).to.equal("");
         await expectHealthy();
         await expectNewContainers();
       }

@@ -46,6 +46,24 @@ describe("the Docker plugin socket", () => {
     expect((await plugin.call("Plugin.Activate")).status).to.equal(200);
   });
 
+  it("completes a call that is in progress when it closes, and keeps no idle connection", async () => {
+    const path = `${plugin.directory}/closing.sock`;
+    const [arrived, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const socket = openPluginSocket(path, async () => {
+      arrived.resolve();
+      await released.promise;
+      return { status: 200, body: { done: true } };
+    });
+    const call = fetch("http://plugin/NetworkDriver.Join", { unix: path, method: "POST", body: "{}" });
+    await arrived.promise;
+    const closed = socket.close();
+    expect(existsSync(path)).to.equal(false);
+    released.resolve();
+    const response = await call;
+    expect([await response.json(), response.headers.get("connection")]).to.deep.equal([{ done: true }, "close"]);
+    await closed;
+  });
+
   it("replaces a stale socket file but preserves a newer process's socket", async () => {
     const path = `${plugin.directory}/left.sock`;
     writeFileSync(path, "");
