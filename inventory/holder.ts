@@ -29,11 +29,12 @@ export function chooseHolder(
   // Outside the overlays, an address on a local bridge hides the same address elsewhere.
   const isOnOverlay = eligible[0]?.addresses.some((each) => each.address === address && each.scope === "overlay");
   const visible = isOnOverlay ? eligible : prefer(eligible, ({ node }) => node === self);
-  const isShadowed = (workload: Workload): boolean =>
-    visible.some((other) => other.node === workload.node && detailOf(other) > detailOf(workload));
-  const sorted = visible.filter((each) => !isShadowed(each)).sort((a, b) => compareText(a.id, b.id));
-  const latest = sorted.reduce((a, b) => (b.since > a.since ? b : a));
-  return latest.pod === undefined ? latest : sorted.find(({ pod }) => pod === latest.pod);
+  const detail = new Map<string, number>();
+  for (const each of visible) detail.set(each.node, Math.max(detailOf(each), detail.get(each.node) ?? 0));
+  const competing = visible.filter((each) => detailOf(each) === detail.get(each.node));
+  const first = (a: Workload, b: Workload): Workload => (compareText(b.id, a.id) < 0 ? b : a);
+  const latest = competing.reduce((a, b) => (a.since === b.since ? first(a, b) : b.since > a.since ? b : a));
+  return latest.pod === undefined ? latest : competing.filter(({ pod }) => pod === latest.pod).reduce(first);
 }
 
 /** Returns the tasks of the workload's pod that share its addresses, first task first, or else only the workload. */

@@ -81,7 +81,7 @@ export interface Inventory {
   /** Returns the workload to which this node's packets for a canonical address go. */
   at(address: string): Workload | undefined;
   /** Returns all workloads that report an address, including those that another has replaced and those out of scope. */
-  claimants(address: string): Workload[];
+  claimants(address: string): readonly Workload[];
   /** Returns the workload of a registration. For one that has ended, only the registration is used. */
   ofTask(task: RegisteredTask): Workload;
   /** Returns the IDs of the workloads that may differ. The cost is proportional to the changes. */

@@ -25,7 +25,7 @@ export class TaskAddresses {
     const added = [...tasks.added.map(({ value }) => value.body), ...tasks.changed.map(({ after }) => after.body)];
     for (const task of removed) this.#count(task, -1);
     for (const task of added) this.#count(task, 1);
-    return [...removed, ...added].flatMap(listAddresses);
+    return [...new Set([...removed, ...added].flatMap(listAddresses))];
   }
 
   /** A container without a task reserves no address, and all nodes must agree on that. */

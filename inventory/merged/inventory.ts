@@ -32,6 +32,8 @@ interface Step {
 
 /** A larger step is not kept, because it would take memory until the next update. */
 const MAX_STEP_SIZE = 1000;
+/** A task file can give one container a task for each of a thousand hostnames. */
+const MANY_CLAIMANTS = 8;
 
 /**
  * Presents the records of one snapshot as workloads. It builds them on demand, so that a large cluster does not hold
@@ -45,6 +47,9 @@ export class MergedInventory implements Inventory {
   readonly #tasks: Registrations;
   /** For each address, the workloads that report it. Exists from the first lookup on. */
   #addressIndex: TrieIndex | undefined;
+  /** For the addresses with many claimants, each of which may ask for the holder. */
+  #claimants: Map<string, readonly Workload[]> | undefined;
+  #holders: Map<string, Workload | undefined> | undefined;
   #step: Step | undefined;
 
   private constructor(reports: Reports, containers: Reports, site: Site, tasks: Registrations) {
@@ -103,11 +108,18 @@ export class MergedInventory implements Inventory {
   }
 
   at(address: string): Workload | undefined {
-    return chooseHolder(this.claimants(address), address, this.#site.self);
+    const choose = () => chooseHolder(this.claimants(address), address, this.#site.self);
+    if (this.#addresses.get(address).length < MANY_CLAIMANTS) return choose();
+    this.#holders ??= new Map();
+    return this.#holders.getOrInsertComputed(address, choose);
   }
 
-  claimants(address: string): Workload[] {
-    return this.#addresses.get(address).flatMap((id) => this.get(id) ?? []);
+  claimants(address: string): readonly Workload[] {
+    const ids = this.#addresses.get(address);
+    const build = () => ids.flatMap((id) => this.get(id) ?? []);
+    if (ids.length < MANY_CLAIMANTS) return build();
+    this.#claimants ??= new Map();
+    return this.#claimants.getOrInsertComputed(address, build);
   }
 
   ofTask(task: RegisteredTask): Workload {
@@ -137,12 +149,14 @@ export class MergedInventory implements Inventory {
   }
 
   *atHostPorts(numbers: ReadonlySet<number>): Generator<{ readonly workload: Workload; readonly port: TaskPort }> {
+    const holders = new Map<string, Workload | undefined>();
+    const holderAt = (address: string, node: string) =>
+      holders.getOrInsertComputed(`${node} ${address}`, () => chooseHolder(this.claimants(address), address, node));
     for (const report of this.#containers.values()) {
       for (const { addresses, ranges } of report.body.hostPorts ?? []) {
         const ports = ranges.flatMap((range) => selectHostPorts(range, numbers));
         const [address = ""] = addresses;
-        const workload =
-          ports.length > 0 && chooseHolder(this.claimants(address), address, findNode(report, this.#site));
+        const workload = ports.length > 0 && holderAt(address, findNode(report, this.#site));
         if (workload && workload.id === report.key) for (const port of ports) yield { workload, port };
       }
     }

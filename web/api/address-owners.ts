@@ -51,8 +51,9 @@ export function listAddressOwners(state: ApiState, vips: readonly ListedVip[], q
 /** Lists the holder first. Nodes reuse the addresses of their local networks, so several workloads can have one. */
 function matchContainers(address: string, port: number | undefined, { inventory }: Snapshot): SearchResult[] {
   const holder = inventory.at(address)?.id;
-  const claimants = inventory.claimants(address);
-  claimants.sort((a, b) => Number(b.id === holder) - Number(a.id === holder) || compareWorkloads(a, b));
+  const claimants = inventory
+    .claimants(address)
+    .toSorted((a, b) => Number(b.id === holder) - Number(a.id === holder) || compareWorkloads(a, b));
   return claimants.map((workload) => {
     const isDeclared = workload.ports.some(({ container }) => container === port);
     const portText =
