@@ -37,7 +37,7 @@ export function buildSampleConfig(
   // the plugin's result only if the configuration omits `cniVersion`.
   if (runtime === "mesos")
     return {
-      path: `<network_cni_config_dir>/${name}.conf`,
+      path: `/etc/cni/net.d/${name}.conf`,
       text: formatJson({ name, ...plugin, dcosNet: { taskDnsFile } }),
     };
   const list = { ...buildConflistHeader(name), plugins: [{ ...plugin, capabilities: CAPABILITIES }] };

@@ -14,7 +14,8 @@ export const mesosSetupFeature: Feature = {
   name: "mesos-setup",
   isOptional: true,
   needs: ["containers"],
-  isEnabled: (config) => config.mesos_agent !== "",
+  // A Mesos master's host can get a Mesos agent later, or have one that was stopped during `join`.
+  isEnabled: (config) => config.mesos_agent !== "" || config.mesos_master !== "",
   start: async (context) => (await import("./start.ts")).startMesosSetup(context),
   // A Mesos agent that dcos-net no longer polls may still use the links.
   disable: async () => {},

@@ -87,6 +87,22 @@ describeMesos("the guide", () => {
     await expectHealthy();
   });
 
+  it("links networks and checks flags for a Mesos agent that was stopped when its master's host joined", async () => {
+    const { masterUrl } = await cluster.waitForLeader();
+    const agentUrl = await cluster.b.must("dcos-net config get mesos_agent");
+    await cluster.b.must("rm -r /etc/cni/mesos.d");
+    await cluster.b.configure({ mesos_agent: "", mesos_master: masterUrl });
+    try {
+      await retry(() => cluster.b.must("test -L /etc/cni/mesos.d/dcos.conf"));
+      await cluster.restartAgent(cluster.b, ["--network_cni_config_dir=/etc/cni/net.d"]);
+      await expectFinding(cluster.b, ["mesos-agent-flags", "--network_cni_config_dir=/etc/cni/mesos.d"]);
+    } finally {
+      await cluster.b.configure({ mesos_agent: agentUrl, mesos_master: undefined });
+      await cluster.restartAgent(cluster.b);
+    }
+    await expectHealthy();
+  });
+
   it("keeps the names of two frameworks apart", async () => {
     const own = await scheduler.launch(cluster.b, { name: "web", kind: "mesos" });
     const client = await launchClient(cluster.a);
@@ -98,6 +114,8 @@ describeMesos("the guide", () => {
         const curl = ["curl", "-s", "-m", `${PROBE_SECONDS}`, `http://web.mesos-executeinstance.${target}/`];
         await retry(async () => expect(await client.run(curl), target).to.equal("hello\n"));
       }
+      const srv = () => cluster.a.must("dig +short @198.51.100.1 SRV _web._tcp.mesos-executeinstance.mesos");
+      await retry(async () => expect(await srv()).to.include(" 8080 "));
     });
     await client.expectService("web", [own]);
     await expectResolved([client], `web.${FRAMEWORK}.mesos`, own.addresses);
