@@ -26,7 +26,7 @@ export function gcBridge(call: Call, host: Host): void {
     .flatMap((key) => records.read(key) ?? [])
     .filter((record) => record.network === network && !valid.has(attachmentAlias(record)));
   const dataDir = findDataDir(call, ipam?.type);
-  const store = dataDir === undefined ? undefined : openLeaseStore(host.files, dataDir, network);
+  const store = dataDir === undefined ? undefined : openLeaseStore(host, dataDir, network);
   const owners = attachments.map(({ containerId, ifname }) => ({ id: containerId, ifname }));
   const departed = new Set(stale.map(({ containerId }) => containerId)).difference(new Set(owners.map(({ id }) => id)));
   const result = releaseAttachments(host, stale, {

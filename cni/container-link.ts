@@ -26,6 +26,12 @@ export function attachmentAlias({ network, containerId, ifname }: NetworkAttachm
   return `${networkAlias(network)}${containerId} ${ifname}`.slice(0, ALIAS_BYTES);
 }
 
+/** The inverse of {@link attachmentAlias}. Returns undefined for any other alias, and for one that may be truncated. */
+export function parseAttachmentAlias(alias = ""): NetworkAttachment | undefined {
+  const [, network, containerId, ifname] = /^dcos-net (\S+) (\S+) (\S+)$/.exec(alias) ?? [];
+  return network && containerId && ifname && alias.length < ALIAS_BYTES ? { network, containerId, ifname } : undefined;
+}
+
 /** Returns the alias prefix that is unique to a network's host-side veths. */
 export function networkAlias(network: string): string {
   return `dcos-net ${network} `;

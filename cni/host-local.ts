@@ -51,7 +51,7 @@ export function clearLeasedAddresses(call: Call, host: Host, { ips }: Result, is
  */
 export function leaseAddresses(call: Call, host: Host, config: HostLocalConfig, preferred?: readonly Ip[]): Result {
   const dns = config.resolvConf === undefined ? {} : readResolvConf(host.files, config.resolvConf);
-  const store = openLeaseStore(host.files, config.dataDir, call.network);
+  const store = openLeaseStore(host, config.dataDir, call.network);
   const reserve = (): readonly Lease[] => allocate(store, config.sets, leaseOwner(call), config.requested, preferred);
   let leases: readonly Lease[];
   try {
@@ -102,7 +102,7 @@ function releaseStaleAddresses(call: Call, host: Host): void {
 /** Implements STATUS: fails if any range set is exhausted, even after reclaiming the attachments that are gone. */
 export function checkPoolCapacity(call: Call, host: Host): void {
   const { dataDir, sets } = readHostLocalConfig(call.config, call.version, call.args);
-  const store = openLeaseStore(host.files, dataDir, call.network);
+  const store = openLeaseStore(host, dataDir, call.network);
   const findExhausted = (): SetUsage | undefined =>
     loadRare()
       .computeUsage(store, sets)
@@ -126,6 +126,6 @@ export function readLeaseDirectory({ config }: Call): string {
   return readDataDir(required(config, "ipam", asObject));
 }
 
-function openCallStore(call: Call, { files }: Host): LeaseStore {
-  return openLeaseStore(files, readLeaseDirectory(call), call.network);
+function openCallStore(call: Call, host: Host): LeaseStore {
+  return openLeaseStore(host, readLeaseDirectory(call), call.network);
 }

@@ -8,6 +8,7 @@ import { inLockedBatches } from "./attachment-lock.ts";
 import { type AttachmentRecord, AttachmentRecords, recordKey, usesDataDir } from "./attachment-records.ts";
 import { attachmentAlias, hostLinkName, type NetworkAttachment, networkAlias } from "./container-link.ts";
 import { openLeaseStore } from "./lease-store.ts";
+import { listRecordedLeases } from "./lost-leases.ts";
 import { listLeasesOf, type ReleaseHost, releaseAttachments, removeReferenceRules } from "./release.ts";
 
 // A runtime can skip DEL. An attachment is provably gone if it has a record, no call holds its lock, and the host has
@@ -63,6 +64,32 @@ export function listReclaimableLeases(host: ReleaseHost, dataDir: string, store:
   });
 }
 
+/** Restores the missing and damaged leases of the recorded attachments. Continues after a failure. */
+export function restoreLeases(host: ReleaseHost): { readonly restored: Ip[]; readonly failures: unknown[] } {
+  const records = new AttachmentRecords(host.kernel(), host.files);
+  const all = records.keys().flatMap((key) => records.read(key) ?? []);
+  const restored: Ip[] = [];
+  const failures: unknown[] = [];
+  for (const pool of Map.groupBy(all, ({ dataDir, network }) => `${network} ${dataDir}`).values()) {
+    const { dataDir, network = "" } = pool[0] ?? {};
+    if (dataDir === undefined) continue;
+    try {
+      const store = openLeaseStore(host, dataDir, network);
+      const findDamaged = (record: AttachmentRecord) => listRecordedLeases(record).filter((each) => !store.has(each));
+      const isAttached = (record: AttachmentRecord) => host.kernel().link(hostLinkName(record)) !== undefined;
+      const damaged = pool
+        .filter((record) => findDamaged(record).length > 0 && isAttached(record))
+        .flatMap(findDamaged);
+      if (damaged.length === 0) continue;
+      store.rebuild();
+      restored.push(...damaged.filter((lease) => store.has(lease)).map(({ ip }) => ip));
+    } catch (error) {
+      failures.push(error);
+    }
+  }
+  return { restored, failures };
+}
+
 /** Reads only the records whose link name is missing, so that a search without a result reads no file. */
 function findUnlinked(host: ReleaseHost, pool: ReclaimOptions["pool"]): AttachmentRecord[] {
   const records = new AttachmentRecords(host.kernel(), host.files);
@@ -89,7 +116,7 @@ function reclaimLocked(host: ReleaseHost, locked: readonly AttachmentRecord[]): 
   );
   const [first] = gone;
   if (first === undefined) return { attachments: [], released: [], failures: [] };
-  const store = first.dataDir === undefined ? undefined : openLeaseStore(host.files, first.dataDir, first.network);
+  const store = first.dataDir === undefined ? undefined : openLeaseStore(host, first.dataDir, first.network);
   const attachments: AttachmentRecord[] = [];
   const held: HeldLease[] = [];
   for (const record of gone) {

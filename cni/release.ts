@@ -66,7 +66,7 @@ export function releaseAttachment(
   detach: readonly (() => unknown)[],
 ): void {
   const { dataDir, network } = attachment;
-  const store = dataDir === undefined ? undefined : openLeaseStore(host.files, dataDir, network);
+  const store = dataDir === undefined ? undefined : openLeaseStore(host, dataDir, network);
   const leases = store && { store, list: () => listLeasesOf(store, attachment) };
   throwAll(releaseAttachments(host, [attachment], { detach, leases }).failures);
 }

@@ -8,6 +8,8 @@ import { ContainerKeys } from "./container-keys.ts";
 import { GatewayTakeover, type TakeoverDependencies } from "./gateway/takeover.ts";
 import type { HostPortContext } from "./host-port-choice.ts";
 import { IpamDriver } from "./ipam.ts";
+import { findLostLeases } from "./lease.ts";
+import { LostEndpoints } from "./lost-endpoints.ts";
 import { buildMethodTable, type Method } from "./method.ts";
 import { type NetworkDependencies, NetworkDriver } from "./network.ts";
 import type { DockerOverlay } from "./overlay.ts";
@@ -49,6 +51,7 @@ export class DockerDriver {
   readonly network: NetworkDriver;
   readonly ipam: IpamDriver;
   readonly sandboxes: Sandboxes;
+  readonly lost: LostEndpoints;
   readonly gateways: GatewayTakeover;
   readonly hostnames: OwnHostnames;
   readonly overlays: PendingValue<readonly DockerOverlay[]>;
@@ -62,6 +65,8 @@ export class DockerDriver {
     const history = new AddressHistory(files, stateDir, log);
     const overlays = () => this.overlays.current() ?? [];
     this.sandboxes = new Sandboxes({ kernel, clock, log, store: this.store, overlays, serviceRanges, findEngineRoot });
+    this.lost = new LostEndpoints({ kernel, clock, store: this.store, sandboxes: this.sandboxes, overlays });
+    const awaitRecovery = (overlay: string) => this.lost.awaitRecovery(overlay);
     this.hostnames = new OwnHostnames({ files, clock, log, store: this.store, stateDir, findEngineRoot });
     const { awaitGatewayNetwork = async () => false, inquiry } = dependencies;
     this.gateways = new GatewayTakeover({
@@ -77,7 +82,13 @@ export class DockerDriver {
     this.ipam = new IpamDriver({
       history,
       removeDeadEndpoints: (overlay, addresses) => this.#removeDeadEndpoints(overlay, addresses),
-      leaseLocation: { files, dataDir, bootId },
+      leaseLocation: {
+        files,
+        dataDir,
+        bootId,
+        findLost: (overlay, family, held) => findLostLeases(kernel, this.store, overlay, family, held),
+      },
+      awaitRecovery,
       clock,
       isInUse: (overlay, ip) => this.#isAddressInUse(overlay, ip),
       onRelease: (overlay, ip) => this.#handleAddressRelease(overlay, ip),
@@ -89,6 +100,7 @@ export class DockerDriver {
       store: this.store,
       overlays,
       leases: this.ipam,
+      awaitRecovery,
       history,
       keys: new ContainerKeys(history, this.store, this.sandboxes),
       sandboxes: this.sandboxes,

@@ -57,6 +57,12 @@ export function hasPair(kernel: Kernel, endpoint: string): boolean {
   return kernel.link(hostVethName(endpoint))?.alias === endpointAlias(endpoint);
 }
 
+/** Returns the ID of the endpoint whose host end is `link`, if any. */
+export function findEndpointId({ name, alias }: Link): string | undefined {
+  const id = alias?.split(" ")[1];
+  return id !== undefined && alias === endpointAlias(id) && name === hostVethName(id) ? id : undefined;
+}
+
 /** Removes the veth pair if it exists, even if its container end has moved to another namespace. */
 export function removePair(kernel: Kernel, endpoint: string): void {
   const name = hostVethName(endpoint);

@@ -1,5 +1,5 @@
 import type Docker from "dockerode";
-import { formatIp, tryParseIp } from "../lib/address.ts";
+import { formatIp, type Prefix, parsePrefix, tryParseIp } from "../lib/address.ts";
 import { openDockerClient } from "../lib/clients/docker.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { readMember } from "../lib/formats/lenient-json.ts";
@@ -56,6 +56,22 @@ export interface EngineEndpoint {
   readonly priority: number;
 }
 
+/** What Docker knows about an endpoint whose record is lost. */
+export interface EndpointDetails {
+  readonly id: string;
+  readonly addresses: readonly Prefix[];
+  readonly mac: string | undefined;
+  /** Undefined if the endpoint has no running container. */
+  readonly container?: {
+    /** The path of the network namespace. */
+    readonly sandbox: string;
+    /** True if the driver has given the endpoint a gateway. */
+    readonly hasGateway: boolean;
+    /** The host ports that Docker has bound. */
+    readonly ports: readonly RecordedPort[];
+  };
+}
+
 /** A network to create. */
 export interface NetworkSpec {
   readonly name: string;
@@ -82,6 +98,8 @@ export interface Engine {
   createBridge(name: string, subnet: string, options: Readonly<Record<string, string>>): Promise<void>;
   remove(id: string): Promise<void>;
   runningContainers(): Promise<readonly EngineContainer[]>;
+  /** Describes those of the endpoints `ids` that the network has. */
+  describeEndpoints(network: string, ids: readonly string[]): Promise<readonly EndpointDetails[]>;
   /** Disconnects all containers from a network. The containers keep running. */
   disconnectAll(id: string): Promise<void>;
   /**
@@ -163,6 +181,19 @@ export function createDockerEngine(socketPath: string, timeoutMs = REQUEST_TIMEO
       callApi("list Docker containers", async (docker, abortSignal) =>
         (await docker.listContainers({ abortSignal })).map(decodeContainer),
       ),
+    async describeEndpoints(network, ids) {
+      const tried = `inspect the containers of Docker network ${network.slice(0, 12)}`;
+      const inspected = await callApi(tried, (docker) => ignoreNotFound(docker.getNetwork(network).inspect()));
+      const endpoints: EndpointDetails[] = [];
+      for (const [key, endpoint] of Object.entries(inspected?.Containers ?? {})) {
+        if (!ids.includes(endpoint.EndpointID)) continue;
+        const container = key.startsWith("ep-")
+          ? undefined
+          : await callApi(tried, (docker) => ignoreNotFound(docker.getContainer(key).inspect()));
+        endpoints.push(decodeEndpoint(endpoint, container?.NetworkSettings));
+      }
+      return endpoints;
+    },
     remove: (id) =>
       callApi(`remove Docker network ${id.slice(0, 12)}`, async (docker, abortSignal) => {
         await docker.getNetwork(id).remove({ abortSignal });
@@ -267,6 +298,24 @@ function decodeContainer({ Id, Names, Ports, NetworkSettings }: Docker.Container
       priority: Number(readMember(settings, "GwPriority") ?? 0),
     })),
   };
+}
+
+function decodeEndpoint(
+  { EndpointID: id, IPv4Address, IPv6Address, MacAddress }: Docker.NetworkContainer,
+  settings: Docker.ContainerInspectInfo["NetworkSettings"] | undefined,
+): EndpointDetails {
+  const addresses = [IPv4Address, IPv6Address].flatMap((address) => (address ? parsePrefix(address) : []));
+  const endpoint = { id, addresses, mac: MacAddress || undefined };
+  const own = Object.values(settings?.Networks ?? {}).find(({ EndpointID }) => EndpointID === id);
+  if (!settings?.SandboxKey || own === undefined) return endpoint;
+  const ports = Object.entries(settings.Ports ?? {}).flatMap(([port, bindings]) => {
+    const [number, Type = ""] = port.split("/");
+    return (bindings ?? []).flatMap(({ HostIp: IP, HostPort }) =>
+      decodePort({ Type, IP, PublicPort: Number(HostPort), PrivatePort: Number(number) }),
+    );
+  });
+  const hasGateway = Boolean(own.Gateway || own.IPv6Gateway);
+  return { ...endpoint, container: { sandbox: settings.SandboxKey, hasGateway, ports } };
 }
 
 function decodePort({ Type, IP, PublicPort, PrivatePort }: Docker.Port): RecordedPort[] {

@@ -1,4 +1,5 @@
 import { allocate } from "../ipam/allocate.ts";
+import type { HeldLease } from "../ipam/directory.ts";
 import type { Owner } from "../ipam/lease.ts";
 import { isGateway, rangeFor } from "../ipam/range.ts";
 import { equalIp, equalPrefix, type Family, formatIp, formatPrefix, type Ip, type Prefix } from "../lib/address.ts";
@@ -41,6 +42,8 @@ export interface IpamDependencies {
   readonly removeDeadEndpoints: (overlay: string, addresses?: readonly string[]) => void;
   /** Returns true if a running container uses the address or a network reserves it. */
   readonly isInUse: (overlay: string, ip: Ip) => boolean;
+  /** Resolves once the addresses of the overlay's running containers are known. */
+  readonly awaitRecovery: (overlay: string) => Promise<void>;
   /** Called for each address that Docker releases. */
   readonly onRelease: (overlay: string, ip: Ip) => void;
 }
@@ -80,11 +83,12 @@ export class IpamDriver {
     return {};
   }
 
-  requestAddress(body: ConfigObject, overlays: readonly DockerOverlay[]): object {
+  async requestAddress(body: ConfigObject, overlays: readonly DockerOverlay[]): Promise<object> {
     const request = readRequestAddress(body);
     const name = parsePoolId(request.poolId);
     const pool = resolvePool(overlays, name);
     if (request.forGateway) return buildAddressResponse(resolveGateway(pool, request.address), pool.pool);
+    await this.#dependencies.awaitRecovery(name.overlay);
     return buildAddressResponse(
       this.#allocateLease(requireOverlay(overlays, name.overlay), name, pool, request),
       pool.pool,
@@ -160,13 +164,26 @@ export class IpamDriver {
     }
   }
 
+  /** Writes the missing leases of the overlay's running containers. */
+  restoreLeases(overlay: string): void {
+    for (const family of [4, 6] as const) this.#listRestored(overlay, family);
+  }
+
+  /** Lists the leases, and takes the lock only if one must be restored. */
+  #listRestored(overlay: string, family: Family): readonly HeldLease[] {
+    const { leaseLocation } = this.#dependencies;
+    const store = openLeaseStore(leaseLocation, overlay, family);
+    const listed = store.listed();
+    return leaseLocation.findLost?.(overlay, family, listed).length ? store.locked((leases) => leases.all()) : listed;
+  }
+
   /** Releases and returns unused leases that are too old to belong to a starting container. */
   collect(overlay: string): Ip[] {
     const { leaseLocation: location, clock, isInUse } = this.#dependencies;
     return ([4, 6] as const).flatMap((family) => {
       const store = openLeaseStore(location, overlay, family);
       // A scan under the lock rewrites the index, which an idle agent must not do every few seconds.
-      if (store.listed().every(({ ip }) => isInUse(overlay, ip))) return [];
+      if (this.#listRestored(overlay, family).every(({ ip }) => isInUse(overlay, ip))) return [];
       const freed = store.lockedIfPresent((leases) => {
         const stale = leases
           .all()
@@ -192,6 +209,7 @@ export class IpamDriver {
         throw new NetError("conflict", { tried: `assign ${formatIp(address)} in network ${overlay.name}`, reason });
       }
     }
+    if (this.#dependencies.isInUse(overlay.name, address)) this.restoreLeases(overlay.name);
     this.#reclaimAbandoned(overlay.name, address);
     const store = openLeaseStore(this.#dependencies.leaseLocation, overlay.name, pool.pool.ip.family);
     allocate(store, buildRangeSets(pool, undefined), owner, [address]);
@@ -227,6 +245,7 @@ export class IpamDriver {
     });
     if (ip === undefined) {
       removeDeadEndpoints(name);
+      this.restoreLeases(name);
       // This call rebuilds a stale lease index, and otherwise reports the exhausted pool with its holders.
       try {
         ip = allocate(store, sets, owner)[0]?.address.ip;

@@ -1,10 +1,22 @@
+import type { HeldLease, LostLease } from "../ipam/directory.ts";
 import { leaseNetwork } from "../ipam/docker-network.ts";
 import { completeRangeSets, type RangeSet } from "../ipam/range.ts";
 import { type LeaseStore, openStore } from "../ipam/store.ts";
-import { contains, firstAddress, formatPrefix, lastAddress, type Prefix } from "../lib/address.ts";
+import type { Kernel } from "../kernel/kernel.ts";
+import {
+  contains,
+  firstAddress,
+  formatIp,
+  formatPrefix,
+  lastAddress,
+  type Prefix,
+  parsePrefix,
+} from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/storage/files.ts";
+import { hasPair } from "./endpoint-link.ts";
 import type { DockerPool } from "./overlay.ts";
+import type { DockerStore } from "./store.ts";
 
 /** The address space by which the network driver recognizes pools from the dcos IPAM driver. */
 export const ADDRESS_SPACE = "dcos-local";
@@ -16,6 +28,7 @@ export interface LeaseLocation {
   /** Lease directory, shared with CNI. */
   readonly dataDir: string;
   readonly bootId: string;
+  readonly findLost?: (overlay: string, family: 4 | 6, held: readonly HeldLease[]) => readonly LostLease[];
 }
 
 /** Returns the lease owner ID for an endpoint. */
@@ -31,6 +44,26 @@ export function openLeaseStore(location: LeaseLocation, overlay: string, family:
     network: leaseNetwork(overlay, family),
     bootId,
     lockWaitMs: LOCK_WAIT_MS,
+    findLost: (held) => location.findLost?.(overlay, family, held) ?? [],
+  });
+}
+
+/**
+ * Returns the leases that an overlay's running containers need and `held` lacks. Any holder counts, because the IPAM
+ * driver does not learn the endpoint's ID.
+ */
+export function findLostLeases(
+  kernel: Kernel,
+  store: DockerStore,
+  overlay: string,
+  family: 4 | 6,
+  held: readonly HeldLease[],
+): LostLease[] {
+  const leased = new Set(held.map(({ ip }) => formatIp(ip)));
+  return store.overlayEndpoints(overlay).flatMap(({ id, network, addresses }) => {
+    const ip = addresses.map((address) => parsePrefix(address).ip).find((each) => each.family === family);
+    if (ip === undefined || leased.has(formatIp(ip)) || store.network(network)?.isLocal === true) return [];
+    return hasPair(kernel, id) ? { ip, holder: { id: endpointOwnerId(id), ifname: "docker" } } : [];
   });
 }
 

@@ -72,6 +72,8 @@ export interface NetworkDependencies extends HostPortContext, Pick<Services, "fi
   readonly overlays: () => readonly DockerOverlay[];
   /** Manages the leases of networks that do not use the dcos IPAM driver. */
   readonly leases: Pick<IpamDriver, "assign" | "hold" | "drop" | "release" | "removeEmptyStores">;
+  /** Resolves once the addresses of the overlay's running containers are known. */
+  readonly awaitRecovery: (overlay: string) => Promise<void>;
   readonly history: AddressHistory;
   readonly keys: ContainerKeys;
   readonly sandboxes: Sandboxes;
@@ -206,7 +208,9 @@ export class NetworkDriver {
   async createEndpoint(body: ConfigObject, overlays: readonly DockerOverlay[]): Promise<object> {
     const { store, kernel, files } = this.#dependencies;
     const request = readCreateEndpoint(body);
-    const { overlay: name, isBound } = this.#requireNetwork(request);
+    const { overlay: name, isBound, isLocal } = this.#requireNetwork(request);
+    // Only Docker allocates addresses on a host-local network.
+    if (isLocal !== true) await this.#dependencies.awaitRecovery(name);
     if (isBound === true) await this.rebind(name, overlays);
     const reserved = overlays.find((each) => each.name === name)?.pools[0]?.flat?.staticAddresses;
     const requested = reserved?.find((each) => request.addresses.some(({ ip }) => equalIp(ip, each)));

@@ -82,6 +82,7 @@ export class Reconciler {
    */
   async pass(overlays: readonly DockerOverlay[], now: number): Promise<void> {
     const recorded = new Set(this.#driver.store.networks().map(({ id }) => id));
+    if (this.#driver.lost.list().length > 0) this.#due = undefined;
     const networks = await this.#listNetworks(overlays);
     if (networks === undefined) return this.skip(overlays);
     this.#listed = networks;
@@ -90,6 +91,7 @@ export class Reconciler {
     // If a record disappears during the pass, Docker has deleted the network since the listing.
     const unrecorded = networks.filter(({ id }) => !plan.remove.includes(id) && !recorded.has(id));
     const unrestored = await this.#restoreRecords(unrecorded, overlays);
+    unrestored.push(...(await this.#restoreEndpoints(networks, now)));
     this.#removeStaleResources(networks, overlays, now);
     const leaked = await this.#removeLeakedEndpoints(networks);
     this.#reportConflicts([...unrestored, ...plan.conflicts, ...this.#findOrphans(networks, overlays), ...leaked]);
@@ -225,6 +227,31 @@ export class Reconciler {
       } catch (error) {
         problems.push(`network ${network.name} cannot be restored: ${messageOf(error)}`);
       }
+    }
+    return problems;
+  }
+
+  /** Rebuilds the lost records of endpoints, and then their leases. Returns the failures. */
+  async #restoreEndpoints(networks: readonly EngineNetwork[], now: number): Promise<string[]> {
+    const { store, lost, ipam } = this.#driver;
+    const ids = lost.list();
+    if (ids.length === 0) return [];
+    const problems: string[] = [];
+    for (const { id, name, endpoints } of networks) {
+      const record = store.network(id);
+      if (record === undefined || !endpoints.some((endpoint) => ids.includes(endpoint))) continue;
+      try {
+        const described = await this.#engine.describeEndpoints(id, ids);
+        await Promise.all(described.map((details) => lost.adopt(record, details, now)));
+        ipam.restoreLeases(record.overlay);
+        this.#log.warn("records of Docker endpoints restored", { network: name, count: described.length });
+      } catch (error) {
+        problems.push(`the endpoints of network ${name} cannot be restored: ${messageOf(error)}`);
+      }
+    }
+    for (const id of lost.list().filter((each) => networks.every(({ endpoints }) => !endpoints.includes(each)))) {
+      lost.discard(id);
+      this.#log.warn("Docker endpoint forgotten", { endpoint: id.slice(0, 12) });
     }
     return problems;
   }

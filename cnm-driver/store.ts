@@ -1,4 +1,4 @@
-import { messageOf, NetError } from "../lib/error.ts";
+import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import { replaceDurably } from "../lib/storage/durable.ts";
 import { writeIfPossible } from "../lib/storage/errors.ts";
@@ -54,7 +54,10 @@ export class DockerStore {
   async putNetwork(record: NetworkRecord): Promise<void> {
     this.#networks.set(record.id, record);
     const path = this.#path("network", record.id);
-    const written = this.#writing.then(() => replaceDurably(this.#files, path, encodeRecord(record)));
+    const written = this.#writing.then(() => {
+      this.#files.makeDirectory(this.#directory, 0o700);
+      return replaceDurably(this.#files, path, encodeRecord(record));
+    });
     this.#writing = written.catch(() => undefined);
     await written;
   }
@@ -79,7 +82,14 @@ export class DockerStore {
   }
 
   putEndpoint(record: EndpointRecord): void {
-    this.#files.replace(this.#path("endpoint", record.id), encodeRecord(record));
+    const write = (): void => this.#files.replace(this.#path("endpoint", record.id), encodeRecord(record));
+    try {
+      write();
+    } catch (error) {
+      if (!hasErrno(error, "ENOENT")) throw error;
+      this.#files.makeDirectory(this.#directory, 0o700);
+      write();
+    }
     this.#endpoints.set(record.id, record);
   }
 

@@ -1,12 +1,19 @@
 import { formatIp, type Ip, tryParseIp } from "../lib/address.ts";
 import { NetError, tryOr } from "../lib/error.ts";
 import type { FileLock, Files } from "../lib/storage/files.ts";
-import { decodeLease, encodeLease, type Holder, LEASE_LIMIT, type Owner } from "./lease.ts";
+import { decodeLease, encodeLease, type Holder, LEASE_LIMIT, type Owner, sameHolder } from "./lease.ts";
 
 /** A lease file whose holder is known. */
 export interface HeldLease {
   readonly ip: Ip;
   readonly holder: Holder;
+}
+
+/** The lease of a running container whose lease file is missing or damaged. */
+export interface LostLease extends HeldLease {
+  readonly holder: Owner;
+  /** The modification time to give the restored file, in Unix nanoseconds. */
+  readonly writtenAt?: bigint | undefined;
 }
 
 /** A network's lease files, grouped by content. */
@@ -85,9 +92,20 @@ export class NetworkDirectory {
     return decodeLease(content) ?? "empty";
   }
 
+  has({ ip, holder }: HeldLease): boolean {
+    const found = this.read(ip);
+    return typeof found === "object" && sameHolder(found, holder);
+  }
+
   /** Creates the lease file for `ip`. Returns false if the file exists. */
   create(ip: Ip, owner: Owner): boolean {
     return this.#files.create(this.#leasePath(ip), encodeLease(owner));
+  }
+
+  /** Writes a lease file, and replaces any previous content. */
+  restore({ ip, holder, writtenAt }: LostLease): void {
+    this.#files.write(this.#leasePath(ip), encodeLease(holder));
+    if (writtenAt !== undefined) this.#files.touch(this.#leasePath(ip), writtenAt);
   }
 
   remove(ip: Ip): void {

@@ -1,8 +1,8 @@
-import { compareIp, type Ip } from "../lib/address.ts";
+import { compareIp, equalIp, type Ip } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/storage/files.ts";
-import { type HeldLease, NetworkDirectory, type Scan } from "./directory.ts";
-import { type Owner, sameHolder } from "./lease.ts";
+import { type HeldLease, type LostLease, NetworkDirectory, type Scan } from "./directory.ts";
+import type { Owner } from "./lease.ts";
 import { findPreviousBootLeases, isFromEarlierBoot, LeaseIndex } from "./lease-index.ts";
 import { isGateway, type RangeSet, rangeFor, sizeOfSet } from "./range.ts";
 
@@ -15,6 +15,11 @@ export interface StoreOptions {
   readonly bootId: string;
   /** Timeout for acquiring the network's lock. */
   readonly lockWaitMs: number;
+  /**
+   * Returns the leases of running containers that `held` lacks. Runs under the lock whenever the index is rebuilt. If it
+   * throws, the operation fails.
+   */
+  readonly findLost?: (held: readonly HeldLease[]) => readonly LostLease[];
 }
 
 /** A network's leases on disk, including stale leases that the next operation will release. */
@@ -67,7 +72,7 @@ export class LeaseStore {
   locked<T>(action: (leases: Leases) => T): T {
     const lock = this.#directory.lock(this.#options.lockWaitMs);
     try {
-      const leases = new Leases(this.#files, this.#directory, this.#indexPath, this.#options.bootId);
+      const leases = new Leases(this.#files, this.#directory, this.#indexPath, this.#options);
       try {
         return action(leases);
       } finally {
@@ -86,6 +91,11 @@ export class LeaseStore {
   /** Releases the previous boot's leases now, instead of at the next operation. */
   releasePreviousBoot(): void {
     if (isFromEarlierBoot(this.#files, this.#indexPath, this.#options.bootId)) this.lockedIfPresent(() => {});
+  }
+
+  /** Rebuilds the index, which restores the lost leases. */
+  rebuild(): void {
+    this.locked((leases) => leases.all());
   }
 
   /**
@@ -118,6 +128,11 @@ export class LeaseStore {
     return index?.leases() ?? this.#directory.scan().held;
   }
 
+  /** Checks, without locking, whether the lease's file names its holder. */
+  has(lease: HeldLease): boolean {
+    return this.#directory.has(lease);
+  }
+
   /** Checks, without locking, whether every allocatable address in the set has a lease file. */
   isFull(set: RangeSet): boolean {
     const files = this.#directory.addresses().filter((ip) => rangeFor(set, ip) !== undefined && !isGateway(set, ip));
@@ -136,20 +151,22 @@ export class Leases {
   readonly #directory: NetworkDirectory;
   readonly #indexPath: string;
   readonly #bootId: string;
+  readonly #findLost: StoreOptions["findLost"];
   #index: LeaseIndex;
 
-  constructor(files: Files, directory: NetworkDirectory, indexPath: string, bootId: string) {
+  constructor(files: Files, directory: NetworkDirectory, indexPath: string, { bootId, findLost }: StoreOptions) {
     this.#files = files;
     this.#directory = directory;
     this.#indexPath = indexPath;
     this.#bootId = bootId;
+    this.#findLost = findLost;
     this.#index = LeaseIndex.open(files, indexPath, directory, bootId) ?? this.#scan().index;
   }
 
   /** Returns the leases of all of a container's interfaces, verified against the files and sorted by address. */
   of(id: string): readonly HeldLease[] {
     const listed = this.#index.leasesOf(id);
-    const leases = listed?.every((lease) => this.#isHeld(lease))
+    const leases = listed?.every((lease) => this.#directory.has(lease))
       ? listed
       : this.all().filter(({ holder }) => holder.id === id);
     return leases.toSorted((a, b) => compareIp(a.ip, b.ip));
@@ -201,14 +218,21 @@ export class Leases {
   }
 
   /**
-   * Builds a new index from the lease files. Removes empty lease files: this process holds the lock, so the process
-   * that created them must have crashed before writing them.
+   * Builds a new index from the lease files. Removes the empty lease files that belong to no running container: this
+   * process holds the lock, so the process that created them must have crashed before writing them.
    */
   #scan(): { index: LeaseIndex; held: readonly HeldLease[] } {
-    const scan = this.#directory.scan();
+    const scan = this.#restoreLost(this.#directory.scan());
     for (const ip of scan.empty) this.#directory.remove(ip);
     if (isFromEarlierBoot(this.#files, this.#indexPath, this.#bootId)) return this.#releasePreviousBootLeases(scan);
     return { index: LeaseIndex.fromScan(this.#files, this.#indexPath, scan), held: scan.held };
+  }
+
+  /** Returns the state of the directory afterwards. A foreign entry blocks its address without a lease. */
+  #restoreLost(scan: Scan): Scan {
+    const lost = this.#findLost?.(scan.held).filter(({ ip }) => !scan.foreign.some((each) => equalIp(each, ip))) ?? [];
+    for (const lease of lost) this.#directory.restore(lease);
+    return lost.length === 0 ? scan : this.#directory.scan();
   }
 
   /**
@@ -226,15 +250,11 @@ export class Leases {
     return { index: LeaseIndex.open(files, this.#indexPath, this.#directory, this.#bootId) ?? index, held };
   }
 
-  #isHeld({ ip, holder }: HeldLease): boolean {
-    const found = this.#directory.read(ip);
-    return typeof found === "object" && sameHolder(found, holder);
-  }
-
   #create(ip: Ip, owner: Owner): boolean {
     if (this.#directory.create(ip, owner)) return true;
     if (this.#directory.read(ip) !== "empty") return false;
-    this.#directory.remove(ip);
+    // The scan removes the file, unless a running container has the address.
+    this.all();
     return this.#directory.create(ip, owner);
   }
 }

@@ -28,6 +28,11 @@ interface Interface extends LocalContainer {
   readonly host: HostLink | undefined;
 }
 
+interface LinkedLease extends HeldLease {
+  /** The interface index of the host end, which changes if the container is attached again. */
+  readonly port: number | undefined;
+}
+
 /** Every container of a DC/OS host can have a second link on this network, which carries only DNS queries. */
 const DNS_LINK_NETWORK = "spartan";
 const MAX_ID_LENGTH = 128;
@@ -43,6 +48,8 @@ export class LocalContainers {
   readonly #scans = new Map<string, { readonly modifiedNs: bigint | undefined; readonly held: readonly HeldLease[] }>();
   /** The link aliases of the leases that have had a link. */
   #linked = new Set<string>();
+  /** The leases with a link at the last listing, by network. A container keeps its identity if its file is lost. */
+  #attached = new Map<string, readonly LinkedLease[]>();
 
   constructor(options: LocalContainerOptions) {
     this.#options = options;
@@ -55,7 +62,7 @@ export class LocalContainers {
     const directories = files.list(dataDir);
     // Other plugins keep their leases in the same directory.
     const hasLink = (name: string): boolean => links.some(({ link }) => link.alias?.startsWith(networkAlias(name)));
-    const networks = directories.filter(
+    const networks = [...new Set([...directories, ...this.#attached.keys()])].filter(
       (name) => overlays.includes(name) || (name !== DNS_LINK_NETWORK && hasLink(name)),
     );
     const docker = directories.filter((name) => overlays.some((overlay) => name === leaseNetwork(overlay, 4)));
@@ -80,8 +87,19 @@ export class LocalContainers {
   #listCniInterfaces(networks: readonly string[], ranges: readonly Prefix[], links: readonly HostLink[]): Interface[] {
     const byAlias = new Map(links.map((host) => [host.link.alias, host]));
     const linked = new Set<string>();
+    const attached = new Map<string, readonly LinkedLease[]>();
+    const listLeases = (network: string): readonly HeldLease[] => {
+      const findPort = ({ holder: { id, ifname = "" } }: HeldLease): number | undefined =>
+        byAlias.get(attachmentAlias({ network, containerId: id, ifname }))?.link.index;
+      const read = this.#readLeases(network).map((lease) => ({ ...lease, port: findPort(lease) }));
+      const kept = this.#attached.get(network)?.filter((lease) => findPort(lease) === lease.port) ?? [];
+      const leases = [...new Map([...read, ...kept].map((lease) => [formatIp(lease.ip), lease])).values()];
+      const withLink = leases.filter(({ port }) => port !== undefined);
+      if (withLink.length > 0) attached.set(network, withLink);
+      return leases;
+    };
     const interfaces = networks.flatMap((network) =>
-      this.#readLeases(network).flatMap(({ ip, holder: { id, ifname = "" } }): Interface | [] => {
+      listLeases(network).flatMap(({ ip, holder: { id, ifname = "" } }): Interface | [] => {
         const alias = attachmentAlias({ network, containerId: id, ifname });
         const [host, address] = [byAlias.get(alias), formatIp(ip)];
         if (host !== undefined || this.#linked.has(alias)) linked.add(alias);
@@ -92,6 +110,7 @@ export class LocalContainers {
       }),
     );
     this.#linked = linked;
+    this.#attached = attached;
     return interfaces;
   }
 

@@ -4,6 +4,7 @@ import { EXIT } from "../../agent/cli/app.ts";
 import { formatCount, type Line, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import { bootId } from "../../agent/host/process.ts";
+import { findLostLeases } from "../../cni/lost-leases.ts";
 import { listReclaimableLeases, reclaimAttachments } from "../../cni/reclaim.ts";
 import type { ReleaseHost } from "../../cni/release.ts";
 import { podmanFilePath } from "../../inventory/adapters/file/podman-files.ts";
@@ -93,8 +94,10 @@ function resolveLeaseDirectory(app: App, options: Options): LeaseDirectory {
   return { dataDir, ranges: new Map(networksInDirectory.map(({ name, sets }) => [name, sets])), problems };
 }
 
-function openLeaseStore({ files }: App, dataDir: string, network: string): LeaseStore {
-  return openStore(files, { dataDir, network, bootId: bootId(), lockWaitMs: LOCK_WAIT_MS });
+function openLeaseStore(app: App, dataDir: string, network: string): LeaseStore {
+  const host = { kernel: () => app.kernel, files: app.files };
+  const findLost = (held: readonly HeldLease[]) => findLostLeases(host, { dataDir, network }, held);
+  return openStore(app.files, { dataDir, network, bootId: bootId(), lockWaitMs: LOCK_WAIT_MS, findLost });
 }
 
 /**

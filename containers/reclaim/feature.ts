@@ -1,6 +1,6 @@
 import type { Feature } from "../../agent/feature.ts";
 
-/** Releases the CNI attachments that ended without a DEL call, and the leases of the previous boot. */
+/** Releases the CNI attachments that ended without DEL and the previous boot's leases, and restores lost leases. */
 export const reclaimFeature: Feature = {
   name: "reclaim",
   isOptional: true,

@@ -22,6 +22,7 @@ import type {
   ListenerMismatch,
   Observations,
 } from "../observations.ts";
+import { type AttachedInterface, AttachedInterfaces } from "./attached-interfaces.ts";
 import { BackendChecks, type TaskSocket } from "./backend-checks.ts";
 import { ContainerChanges } from "./container-changes.ts";
 import { ContainerFaults } from "./container-faults.ts";
@@ -42,6 +43,8 @@ export class ContainerProblems {
   exist = false;
   readonly #host: Host;
   readonly #inspector: ContainerInspector;
+  readonly #others: AttachedInterfaces;
+  #hasOtherDuplicates = false;
   readonly #unlinked: UnlinkedAllocations;
   readonly #changes = new ContainerChanges();
   readonly #faults = new ContainerFaults();
@@ -52,6 +55,7 @@ export class ContainerProblems {
   constructor(host: Host) {
     this.#host = host;
     this.#inspector = new ContainerInspector(host.kernel);
+    this.#others = new AttachedInterfaces(host.kernel);
     this.#unlinked = new UnlinkedAllocations(host.kernel, host.files);
   }
 
@@ -64,6 +68,12 @@ export class ContainerProblems {
     // A runtime dismantles a container's link in several steps.
     const isSuspect = this.#changes.update(inspections).length > 0;
     if (isSuspect) await Bun.sleep(RECHECK_MS);
+    // Two single-host networks can have the same subnet.
+    const others = Map.groupBy(await this.#others.list(bridges, this.#hasOtherDuplicates), ({ port }) => port.master);
+    const findDuplicates = (all: readonly AttachedInterface[]) =>
+      findDuplicateAddresses(all, networks, config.data_dir);
+    const otherDuplicates = [...others.values()].flatMap(findDuplicates);
+    this.#hasOtherDuplicates = otherDuplicates.length > 0;
     const problems = {
       disconnectedContainers: [
         ...(isSuspect ? this.#changes.update(await this.#inspector.inspect(bridges, true)) : []),
@@ -75,7 +85,7 @@ export class ContainerProblems {
         systemClock.monotonic(),
       ),
       overflowingListeners: this.#checks.findOverflows(listOverflowedSockets(inspections, state)),
-      duplicateAddresses: findDuplicateAddresses(inspections, networks, config.data_dir),
+      duplicateAddresses: [...findDuplicates(inspections), ...otherDuplicates],
       outdatedAddresses: findOutdatedAddresses(inspections, cluster, state.self.id),
     };
     this.exist = Object.values(problems).some((list) => list.length > 0);
@@ -168,7 +178,7 @@ function* listExpectedEndpoints({ addresses, ports }: Task): Generator<ExpectedE
 
 /** Finds containers that share an IP address. The lease holder is listed first. */
 function findDuplicateAddresses(
-  inspections: readonly ContainerInspection[],
+  inspections: readonly AttachedInterface[],
   networks: readonly string[],
   leaseDir: string,
 ): DuplicateAddress[] {

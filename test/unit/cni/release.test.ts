@@ -25,7 +25,7 @@ describe("the release of an attachment", () => {
     "ipam gc"() {
       const pool = {
         dataDir: DATA_DIR,
-        store: openLeaseStore(node.files, DATA_DIR, "web"),
+        store: openLeaseStore(node.host, DATA_DIR, "web"),
         findTaskFile: () => undefined,
       };
       releaseLeaseHolders(node.host, pool, (leases) => leases.filter(({ holder }) => holder.id === "old"));

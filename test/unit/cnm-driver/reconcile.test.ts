@@ -1,5 +1,8 @@
+import { rmSync } from "node:fs";
 import { expect } from "chai";
+import { hostVethName } from "../../../cnm-driver/endpoint-link.ts";
 import {
+  type EndpointDetails,
   type Engine,
   type EngineNetwork,
   type IdleEndpoint,
@@ -9,6 +12,7 @@ import {
 import { Reconciler } from "../../../cnm-driver/reconcile.ts";
 import { Repairer } from "../../../cnm-driver/repair.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";
+import { parsePrefix } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 import { SILENT_LOG } from "../../support/cluster/definition.ts";
 import { ENDPOINT, NETWORK } from "../../support/cnm-driver/docker-lifecycle.ts";
@@ -43,6 +47,10 @@ class ScriptedEngine implements Engine {
   }
   async create(spec: NetworkSpec) {
     this.created.push(spec);
+  }
+  details: readonly EndpointDetails[] = [];
+  async describeEndpoints(_network: string, ids: readonly string[]) {
+    return this.details.filter(({ id }) => ids.includes(id));
   }
   async remove() {}
   async disconnectAll() {}
@@ -139,6 +147,73 @@ describe("the reconciliation with the Docker engine", () => {
     };
     await pass();
     expect([...delays, reconciler.findDelay(DCOS)]).to.deep.equal([false, undefined]);
+  });
+
+  describe("after the loss of state", () => {
+    const BOUND = { ...KNOWN, ipamDriver: "null", pools: [] };
+    const OTHER = "b".repeat(64);
+    const create = (id: string) => plugin.call("NetworkDriver.CreateEndpoint", { NetworkID: NETWORK, EndpointID: id });
+    const addressesOf = (id: string) => plugin.driver.store.endpoint(id)?.addresses ?? [];
+    let addresses: readonly string[];
+
+    beforeEach(async () => {
+      engine.present = [BOUND];
+      await pass();
+      await create(ENDPOINT);
+      await plugin.call("NetworkDriver.Join", { NetworkID: NETWORK, EndpointID: ENDPOINT, SandboxKey: "/x" });
+      addresses = addressesOf(ENDPOINT);
+      expect(addresses).to.have.length(2);
+      engine.present = [{ ...BOUND, endpoints: [ENDPOINT] }];
+      const container = { sandbox: "/x", hasGateway: true, ports: [] };
+      engine.details = [{ id: ENDPOINT, addresses: addresses.map(parsePrefix), mac: undefined, container }];
+    });
+
+    async function lose(...paths: string[]): Promise<void> {
+      for (const path of paths) rmSync(`${plugin.directory}/${path}`, { recursive: true });
+      await plugin.restart();
+      reconciler = new Reconciler(engine, plugin.driver, SILENT_LOG);
+    }
+
+    it("restores a running container's record and leases", async () => {
+      const before = plugin.driver.store.endpoint(ENDPOINT);
+      await lose("state", "leases");
+      await pass();
+      expect({ ...plugin.driver.store.endpoint(ENDPOINT), createdAt: 0 }).to.deep.equal({ ...before, createdAt: 0 });
+      expect(plugin.state().match(/leases\/.*: docker-/g)).to.have.length(2);
+      expect(reconciler.conflicts).to.equal(undefined);
+    });
+
+    it("delays an allocation until the records are restored", async () => {
+      await lose(`state/endpoint-${ENDPOINT}.json`, "leases");
+      const creation = create(OTHER);
+      await Bun.sleep(50);
+      expect(addressesOf(OTHER)).to.deep.equal([]);
+      await pass();
+      expect((await creation).status).to.equal(200);
+      expect(new Set([...addresses, ...addressesOf(OTHER)]).size).to.equal(4);
+    });
+
+    it("removes a link whose endpoint Docker no longer has", async () => {
+      await lose("state");
+      engine.present = [BOUND];
+      await pass();
+      expect(plugin.kernel.link(hostVethName(ENDPOINT))).to.equal(undefined);
+    });
+
+    it("reports endpoints that it cannot restore", async () => {
+      await lose("state");
+      engine.describeEndpoints = () => Promise.reject(new Error("no response"));
+      await pass();
+      expect(reconciler.conflicts).to.include("no response");
+      expect(plugin.driver.lost.list()).to.deep.equal([ENDPOINT]);
+    });
+
+    it("keeps allocating if the directories disappear under a running driver", async () => {
+      for (const path of ["state", "leases"]) rmSync(`${plugin.directory}/${path}`, { recursive: true });
+      expect((await create(OTHER)).status).to.equal(200);
+      expect(new Set([...addresses, ...addressesOf(OTHER)]).size).to.equal(4);
+      expect(plugin.state().match(/leases\/.*: docker-/g)).to.have.length(4);
+    });
   });
 
   it("restores a missing network record", async () => {
