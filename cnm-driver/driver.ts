@@ -65,7 +65,15 @@ export class DockerDriver {
     const history = new AddressHistory(files, stateDir, log);
     const overlays = () => this.overlays.current() ?? [];
     this.sandboxes = new Sandboxes({ kernel, clock, log, store: this.store, overlays, serviceRanges, findEngineRoot });
-    this.lost = new LostEndpoints({ kernel, clock, store: this.store, sandboxes: this.sandboxes, overlays });
+    const { bridgeDefaults = () => NO_DEFAULTS } = dependencies;
+    this.lost = new LostEndpoints({
+      kernel,
+      clock,
+      store: this.store,
+      sandboxes: this.sandboxes,
+      overlays,
+      bridgeDefaults,
+    });
     const awaitRecovery = (overlay: string) => this.lost.awaitRecovery(overlay);
     this.hostnames = new OwnHostnames({ files, clock, log, store: this.store, stateDir, findEngineRoot });
     const { awaitGatewayNetwork = async () => false, inquiry } = dependencies;
@@ -107,7 +115,7 @@ export class DockerDriver {
       gateways: this.gateways,
       hostnames: this.hostnames,
       reportedPorts: dependencies.reportedPorts ?? (() => "projects"),
-      bridgeDefaults: dependencies.bridgeDefaults ?? (() => NO_DEFAULTS),
+      bridgeDefaults,
       awaitGatewayNetwork,
       checkStaticAddress: async (overlay, ip) => dependencies.checkStaticAddress?.(overlay, ip),
       async createOverlay(request) {

@@ -3,8 +3,10 @@ import { contains, formatPrefix, parsePrefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import { pollUntil } from "../lib/scheduling/poll.ts";
+import { type BridgeDefaults, findHostBinding } from "./bridge-defaults.ts";
 import { deriveMac, findEndpointId, hasPair, hostVethName, removePair } from "./endpoint-link.ts";
 import type { EndpointDetails } from "./engine.ts";
+import { mergeReportedPorts } from "./host-port-choice.ts";
 import type { DockerOverlay } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 import type { Sandboxes } from "./sandbox.ts";
@@ -19,6 +21,7 @@ export interface LostEndpointDependencies {
   readonly store: DockerStore;
   readonly sandboxes: Sandboxes;
   readonly overlays: () => readonly DockerOverlay[];
+  readonly bridgeDefaults: () => BridgeDefaults;
 }
 
 /**
@@ -53,7 +56,7 @@ export class LostEndpoints {
 
   /** Rebuilds an endpoint's record from Docker's description. `now` is Unix time in ms. */
   async adopt(network: NetworkRecord, details: EndpointDetails, now: number): Promise<void> {
-    const { store, sandboxes } = this.#dependencies;
+    const { store, sandboxes, bridgeDefaults } = this.#dependencies;
     const { id, container } = details;
     // The container may have stopped since Docker described it.
     if (!this.list().includes(id)) return;
@@ -64,6 +67,7 @@ export class LostEndpoints {
       length: pools.find((pool) => contains(pool, ip))?.length ?? length,
     }));
     const hasLeftGateway = network.reportsPorts === true && container?.hasGateway === false;
+    const binding = hasLeftGateway ? findHostBinding(network, bridgeDefaults) : undefined;
     const endpoint: EndpointRecord = {
       id,
       network: network.id,
@@ -73,7 +77,9 @@ export class LostEndpoints {
       ...(container && { sandbox: container.sandbox }),
       // Docker does not know the ports that the driver has published. Their firewall entries stay until Leave.
       ports: [],
-      ...(hasLeftGateway && { gateway: { ports: container.ports } }),
+      ...(hasLeftGateway && {
+        gateway: { ports: mergeReportedPorts({ ports: [], ...(binding && { binding }) }, container.ports) },
+      }),
       createdAt: now,
     };
     if (container === undefined) return store.putEndpoint(endpoint);

@@ -1,4 +1,4 @@
-import { compareIp, equalIp, type Ip } from "../lib/address.ts";
+import { compareIp, equalIp, formatIp, type Ip } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/storage/files.ts";
 import { type HeldLease, type LostLease, NetworkDirectory, type Scan } from "./directory.ts";
@@ -174,7 +174,7 @@ export class Leases {
 
   /** Reads all lease files and rebuilds the index. */
   all(): readonly HeldLease[] {
-    const { index, held } = this.#scan();
+    const { index, held } = this.#scan(this.#index);
     this.#index = index;
     return held;
   }
@@ -221,18 +221,19 @@ export class Leases {
    * Builds a new index from the lease files. Removes the empty lease files that belong to no running container: this
    * process holds the lock, so the process that created them must have crashed before writing them.
    */
-  #scan(): { index: LeaseIndex; held: readonly HeldLease[] } {
-    const scan = this.#restoreLost(this.#directory.scan());
+  #scan(current?: LeaseIndex): { index: LeaseIndex; held: readonly HeldLease[] } {
+    const scan = this.#restoreLost(this.#directory.scan(), current);
     for (const ip of scan.empty) this.#directory.remove(ip);
     if (isFromEarlierBoot(this.#files, this.#indexPath, this.#bootId)) return this.#releasePreviousBootLeases(scan);
     return { index: LeaseIndex.fromScan(this.#files, this.#indexPath, scan), held: scan.held };
   }
 
   /** Returns the state of the directory afterwards. A foreign entry blocks its address without a lease. */
-  #restoreLost(scan: Scan): Scan {
+  #restoreLost(scan: Scan, current: LeaseIndex | undefined): Scan {
     const lost = this.#findLost?.(scan.held).filter(({ ip }) => !scan.foreign.some((each) => equalIp(each, ip))) ?? [];
-    for (const lease of lost) this.#directory.restore(lease);
-    return lost.length === 0 ? scan : this.#directory.scan();
+    const emptied = current === undefined ? [] : findEmptied(scan, current);
+    for (const lease of [...emptied, ...lost]) this.#directory.restore(lease);
+    return emptied.length + lost.length === 0 ? scan : this.#directory.scan();
   }
 
   /**
@@ -257,4 +258,16 @@ export class Leases {
     this.all();
     return this.#directory.create(ip, owner);
   }
+}
+
+/**
+ * Returns the leases that a current index lists and whose file is empty. A crash would have outdated the index, so
+ * these files are damaged. Their age is unknown, and they must not look like newer leases of another plugin.
+ */
+function findEmptied({ empty }: Scan, index: LeaseIndex): LostLease[] {
+  if (empty.length === 0) return [];
+  const addresses = new Set(empty.map(formatIp));
+  return (index.leases() ?? []).flatMap(({ ip, holder: { id, ifname } }) =>
+    ifname !== undefined && addresses.has(formatIp(ip)) ? { ip, holder: { id, ifname }, writtenAt: 0n } : [],
+  );
 }

@@ -11,7 +11,7 @@ const KEYWORDS: Readonly<Record<string, string>> = {
   cli: "interrupted working-directory lifecycle operations presets provisioning unattended",
   cluster: "sim/ backup changes engines etcd failover join leave masters nat promotion secrets leader",
   cni: "bridge cleanup concurrency containerd crash cri-o dhcp differential flannel plugins podman podman5 mtu",
-  "cnm-driver": "docker-calls docker-driver docker-networks static-addresses full-disk",
+  "cnm-driver": "docker-calls docker-driver docker-networks static-addresses full-disk damaged-state",
   containers: "docker/ applications cni-server compose podman podman5 quadlet runtime-names",
   dcos: "migrate legacy-rules admin-router",
   diagnosis: "alerts canary evidence remedies trace traffic trial service-map firewall-evaluator reception",

@@ -41,7 +41,8 @@ describe("the lease of a running container", () => {
 
       it("survives GC", () => {
         node.succeed("GC", "", { "cni.dev/valid-attachments": [{ containerID: "old", ifname: "eth0" }] });
-        expect(node.leases()).to.deep.equal({ "10.1.0.2": "old" });
+        node.succeed("ADD", "next");
+        expect(node.leases()).to.deep.equal({ "10.1.0.2": "old", "10.1.0.3": "next" });
       });
 
       it("is restored by the agent, and released when the container ends", () => {

@@ -86,6 +86,15 @@ describe("ipam/store", () => {
       });
     }
 
+    it("restores an emptied lease file from the index", () => {
+      take("a");
+      writeFileSync(file("10.0.0.2"), "");
+      expect(netErrorOf(() => allocate(scratch.store(), sets, eth0("b"), [parseIp("10.0.0.2")])).code).to.equal(
+        "conflict",
+      );
+      expect(scratch.leases()).to.deep.equal({ "10.0.0.2": "a\r\neth0" });
+    });
+
     it("honors legacy leases that contain only a container ID", () => {
       writeFileSync(file("10.0.0.2"), "old\n");
       expect(heldAddresses(scratch.store(), eth0("old")).map(formatIp)).to.deep.equal(["10.0.0.2"]);

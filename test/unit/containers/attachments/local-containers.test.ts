@@ -37,10 +37,24 @@ function start() {
       links.push({ link: { index: links.length, name: `veth${links.length}`, alias }, netnsId });
   };
   const list = () => containers.list(["dcos", "back"], [parsePrefix("9.0.0.0/8"), parsePrefix("10.255.0.0/16")]);
-  return { links, endpoints, lease, list };
+  const loseLease = (network: string, address: string): void => {
+    files.remove(`${DATA_DIR}/${network}/${address}`);
+    watches.get(`${DATA_DIR}/${network}`)?.();
+  };
+  return { links, endpoints, lease, loseLease, list };
 }
 
 describe("the containers of a node", () => {
+  it("keep their addresses while their lease is lost, until their link disappears", () => {
+    const { links, lease, loseLease, list } = start();
+    lease("dcos", "web", "9.0.1.2", 1);
+    const before = list();
+    loseLease("dcos", "9.0.1.2");
+    expect(list()).to.deep.equal(before).and.to.have.length(1);
+    links.pop();
+    expect(list()).to.deep.equal([]);
+  });
+
   it("have all addresses of their namespace, under the ID of the first interface", () => {
     const { links, endpoints, lease, list } = start();
     lease("dcos", "web", "9.0.1.2", 1);

@@ -2,6 +2,7 @@ import { expect } from "chai";
 import { lockAttachment } from "../../../../cni/attachment-lock.ts";
 import { MAX_BLOCKED_PASSES, POLL_INTERVAL_MS, startReclaiming } from "../../../../containers/reclaim/start.ts";
 import { createJsonLog } from "../../../../lib/log.ts";
+import { WATCHFUL_REST_MS } from "../../../../lib/scheduling/rest.ts";
 import { Retries } from "../../../../lib/scheduling/retries.ts";
 import { AttachmentHost, DATA_DIR, publish } from "../../../support/cni/attachment-host.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
@@ -33,6 +34,14 @@ describe("the agent's reclaim controller", () => {
     node.lose("old");
     await runPasses(1);
     expect([node.leases(), node.firewallOwners()]).to.deep.equal([{}, []]);
+  });
+
+  it("restores a lease that is damaged while no link changes", async () => {
+    const { runPasses } = start();
+    await runPasses(2);
+    node.write(`${DATA_DIR}/web/10.1.0.2`, "");
+    await runPasses(WATCHFUL_REST_MS / POLL_INTERVAL_MS);
+    expect(node.leases()).to.deep.equal({ "10.1.0.2": "old" });
   });
 
   it("releases the leases of the previous boot", async () => {
