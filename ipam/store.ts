@@ -16,8 +16,8 @@ export interface StoreOptions {
   /** Timeout for acquiring the network's lock. */
   readonly lockWaitMs: number;
   /**
-   * Returns the leases of running containers that `held` lacks. Runs under the lock whenever the index is rebuilt. If it
-   * throws, the operation fails.
+   * Returns the leases of running containers that `held` lacks. Runs under the lock whenever the index is rebuilt. If
+   * it throws, the operation fails.
    */
   readonly findLost?: (held: readonly HeldLease[]) => readonly LostLease[];
 }
