@@ -9,13 +9,14 @@ import { DEVICE_ALIAS } from "../device.ts";
 import type { FailoverSettings } from "../process/tables.ts";
 import { renderResolvConf } from "../resolv-conf.ts";
 import { backupPathIn, ResolvConfFile } from "../resolv-conf-file.ts";
-import { findDnsProcess } from "./process/registration.ts";
+import { isDnsInService } from "./process/registration.ts";
 import { openResolvConfHistory, restoreResolvConf } from "./resolv-conf.ts";
 import { removeDropIn } from "./resolved-drop-in.ts";
 import { unregisterLink } from "./resolved-link.ts";
 import { hasResolved } from "./systemd-resolved.ts";
 
-// A failover points the host at other name servers, so that external names resolve while no DNS process runs.
+// A failover points the host at other name servers, so that external names resolve after a boot or an orderly stop.
+// A crash causes no failover: those servers would see the cluster's names, and deny them, which clients treat as final.
 
 export interface FailoverHost extends Pick<Host, "kernel" | "files"> {
   readonly config: FailoverSettings;
@@ -46,8 +47,8 @@ export function saveFallbackServers({ config, files }: FailoverHost, servers: re
 }
 
 /**
- * Undoes the effect of `dns_resolv_conf`, unless a DNS process answers queries. The agent applies the setting again once
- * one does. If the failover fails, logs the error and returns false.
+ * Undoes the effect of `dns_resolv_conf`, unless a DNS process runs or has crashed. The agent applies the setting again
+ * once one answers. If the failover fails, logs the error and returns false.
  */
 export async function failOver(host: FailoverHost, log: Log): Promise<boolean> {
   const { config, files } = host;
@@ -55,7 +56,7 @@ export async function failOver(host: FailoverHost, log: Log): Promise<boolean> {
   try {
     // Include the configured path, which is absent from some saved histories.
     const paths = [config.dns_resolv_conf, ...openResolvConfHistory(config, files).previous()].filter(Boolean);
-    if (paths.length === 0 || !existsSync(config.state_dir) || findDnsProcess(files, config.run_dir)) return true;
+    if (paths.length === 0 || !existsSync(config.state_dir) || isDnsInService(files, config.run_dir)) return true;
     lock = lockResolver(host);
     if (lock === undefined) return true;
     for (const path of new Set(paths)) {

@@ -13,6 +13,7 @@ import type { NodeFact } from "../../facts/fact.ts";
 import { createMesosCaller } from "../../inventory/adapters/mesos/create.ts";
 import type { Prefix } from "../../lib/address.ts";
 import { profileOf } from "../../lib/dcos/profile.ts";
+import { tryOr } from "../../lib/error.ts";
 import { waitAtMost } from "../../lib/scheduling/time-limit.ts";
 import { findMesosLeader } from "../cluster-addresses.ts";
 import { getListenEndpoints, type MesosDnsConfig } from "../mesos/config.ts";
@@ -27,7 +28,7 @@ import type { MesosDns } from "./mesos-dns.ts";
 import { MesosMirror } from "./mesos-mirror.ts";
 import { createEmbeddedCaller } from "./mesos-state.ts";
 import { DnsProcessClient } from "./process/client.ts";
-import { findDnsProcess } from "./process/registration.ts";
+import { findDnsProcess, unregister } from "./process/registration.ts";
 import { releasePreviousResolvConf } from "./resolv-conf.ts";
 import { DNS_STATE, INTERNAL_NETWORKS } from "./state.ts";
 
@@ -180,6 +181,8 @@ export class RunningDns implements RunningFeature {
     const { pid } = findDnsProcess(files, config.run_dir) ?? {};
     if (pid !== undefined) return log.info("names are answered until the next agent does", { pid });
     if (reason === "restart") log.warn("nobody answers names until the next agent does");
+    // This stop is orderly, even if the last process has crashed.
+    tryOr(() => unregister(files, config.run_dir), undefined);
     await failOver(this.#dependencies, log);
   }
 

@@ -10,14 +10,14 @@ import { failOver } from "../agent/failover.ts";
 export function addDnsFailover(dns: Command, app: App): void {
   dns
     .command("failover", { hidden: true })
-    .description("restore the host's name servers unless the DNS server is running; runs automatically")
+    .description("restore the host's name servers unless the DNS server is running or has crashed; runs automatically")
     .action(async () => {
       requireRoot("restore the host's name servers");
       if (!(await failOverHost(app, readUsableSettings(app)))) app.exitCode = EXIT.bad;
     });
 }
 
-/** Restores the host's own name servers unless the DNS server is running. Returns false if that change fails. */
+/** Restores the host's own name servers unless the DNS server runs or has crashed. Returns false on failure. */
 export function failOverHost({ kernel, files }: App, config: Config): Promise<boolean> {
   return failOver({ config, kernel, files }, createDaemonLog(config, "dns"));
 }

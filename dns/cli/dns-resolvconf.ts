@@ -1,7 +1,9 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
+import { listResources } from "../../agent/cleanup/feature-resources.ts";
 import { cleanUp, formatCleanupSteps, isClean } from "../../agent/cleanup/resource.ts";
 import { EXIT } from "../../agent/cli/app.ts";
+import { createDaemonLog } from "../../agent/cli/daemon.ts";
 import { show } from "../../agent/cli/output.ts";
 import { readTolerantConfig } from "../../agent/cli/tolerant-config.ts";
 import type { App } from "../../agent/feature.ts";
@@ -116,7 +118,12 @@ async function remove(app: App, json: boolean): Promise<void> {
   requireRoot("remove the DNS server's addresses and rules");
   const { kernel, files } = app;
   const config = readTolerantConfig(app);
-  const steps = await cleanUp(dnsResources({ config, kernel, files }), { dryRun: false, force: false });
+  const host = { config, kernel, files };
+  const options = { dryRun: false, force: false };
+  const steps = await cleanUp(dnsResources(host), options);
+  // A crashed DNS process has left its redirects in the containers.
+  const shortNames = app.features.filter(({ name }) => name === "short-names");
+  steps.push(...(await cleanUp(await listResources(shortNames, host, createDaemonLog(config, "dns")), options)));
   show(app.out, json, steps, formatCleanupSteps);
   if (!isClean(steps)) app.exitCode = EXIT.bad;
 }

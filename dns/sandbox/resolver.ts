@@ -115,6 +115,17 @@ export class SandboxResolver {
     }
   }
 
+  /** Removes the table of a process that has ended from every served container. Logs failures. */
+  removeLeftovers(table: string): void {
+    for (const { sandbox, path } of this.#containers.values()) {
+      try {
+        sandbox?.removeLeftover(table);
+      } catch (error) {
+        this.#options.log.warn("cannot remove the DNS redirect", { namespace: path, problem: messageOf(error) });
+      }
+    }
+  }
+
   /** Throws unless the sandbox is open. */
   accessSandbox(id: number): SandboxAccess {
     const sandbox = this.#sandboxes.get(id);

@@ -1,6 +1,6 @@
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
 import { MARKS } from "../../kernel/packet-path/identifiers.ts";
-import { PortRedirect } from "../../kernel/packet-path/port-redirect.ts";
+import { PortRedirect, removeRedirect } from "../../kernel/packet-path/port-redirect.ts";
 import { readLocalPort } from "../../kernel/sockets/datagram.ts";
 import { SocketDiag } from "../../kernel/sockets/diag.ts";
 import { bindSocket, connectMarked, duplicateSocket, openSocket, setDiscarding } from "../../kernel/sockets/options.ts";
@@ -68,6 +68,11 @@ export class Sandbox implements SandboxAccess {
   /** Sends the container's current networks to the server. Never rejects. */
   async syncClient(): Promise<void> {
     await Promise.allSettled([this.#environment.servers.updateSandbox({ id: this.id, client: this.#client() })]);
+  }
+
+  /** Removes the redirect of a process that has ended. */
+  removeLeftover(table: string): void {
+    this.#configure((kernel) => removeRedirect(kernel, table));
   }
 
   /** Passes new queries to the next resolver in the container, and waits for the pending queries. */

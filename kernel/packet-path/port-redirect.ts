@@ -1,11 +1,12 @@
 import type { Ip } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
+import type { Kernel } from "../kernel.ts";
 import { NETLINK_NETFILTER, Netlink, type Request } from "../netlink/netlink.ts";
-import { encodeBatchFrame, encodeTable, TABLE_IS_OWNED } from "../nft/batch.ts";
+import { encodeBatchFrame } from "../nft/batch.ts";
 import { OTHER_HOOKS } from "./hooks.ts";
 import { MARK, type Mark, PORTS } from "./rules/agent-fields.ts";
 import { notrack, setField } from "./rules/agent-statements.ts";
-import { addChain, addRule, addTable, deleteTable, flushChain } from "./rules/commands.ts";
+import { addChain, addRule, addTable, applyCommands, deleteTable, flushChain } from "./rules/commands.ts";
 import { DESTINATION, SOURCE } from "./rules/fields.ts";
 import { is, isNot } from "./rules/statements.ts";
 import type { Table } from "./rules/syntax.ts";
@@ -28,20 +29,19 @@ export interface PortRedirectSpec {
  * packet and bypass connection tracking. With NAT, a client that keeps its UDP socket would stay bound to the previous
  * server after the redirect is added or removed.
  *
- * Since Linux 5.12, the table belongs to this object's netlink socket: no other process can change the table, and the
- * kernel removes it when this process dies. On older kernels the table remains until it is removed or replaced.
+ * The table outlives this process. After a crash, requests therefore fail, and do not reach the server at the original
+ * port.
  */
 export class PortRedirect {
-  static #hasOwnedTables = true;
   readonly #socket: Netlink;
   readonly #table: Table;
 
-  /** Adds the redirect to the current namespace. Throws EPERM if another process owns a table with the same name. */
+  /** Adds the redirect to the current namespace, and atomically replaces a table with the same name. */
   constructor(spec: PortRedirectSpec) {
     this.#table = { family: "ip", name: spec.table };
     this.#socket = Netlink.open(NETLINK_NETFILTER);
     try {
-      this.#install(spec);
+      this.#commit(encodeRedirect(spec));
     } catch (error) {
       void this.#socket.closeAsync();
       throw error;
@@ -50,26 +50,24 @@ export class PortRedirect {
 
   /** Stops redirecting requests. Replies to earlier requests still reach their clients. */
   retire(): void {
-    this.#commit([flushChain(this.#table, "requests").toRequest()]);
+    this.#remove(flushChain(this.#table, "requests").toRequest());
   }
 
   /** Removes the table. */
   async close(): Promise<void> {
     try {
-      this.#commit([deleteTable(this.#table).toRequest()]);
+      this.#remove(deleteTable(this.#table).toRequest());
     } finally {
       await this.#socket.closeAsync();
     }
   }
 
-  #install(spec: PortRedirectSpec): void {
+  /** A cleanup may already have removed the table. */
+  #remove(request: Request): void {
     try {
-      this.#commit(encodeRedirect(spec, PortRedirect.#hasOwnedTables));
+      this.#commit([request]);
     } catch (error) {
-      const isUnknownFlag = hasErrno(error, "EINVAL") || hasErrno(error, "EOPNOTSUPP");
-      if (!PortRedirect.#hasOwnedTables || !isUnknownFlag) throw error;
-      this.#commit(encodeRedirect(spec, false));
-      PortRedirect.#hasOwnedTables = false;
+      if (!hasErrno(error, "ENOENT")) throw error;
     }
   }
 
@@ -78,7 +76,7 @@ export class PortRedirect {
   }
 }
 
-function encodeRedirect({ table: name, ip, port, to, bypassMark }: PortRedirectSpec, isOwned: boolean): Request[] {
+function encodeRedirect({ table: name, ip, port, to, bypassMark }: PortRedirectSpec): Request[] {
   const table = { family: "ip", name } as const;
   const contents = [
     ...["requests", "replies"].map((chain) => addChain(table, chain, OTHER_HOOKS.portRedirect)),
@@ -96,7 +94,18 @@ function encodeRedirect({ table: name, ip, port, to, bypassMark }: PortRedirectS
     // Replace a table that a dead process left behind.
     addTable(table).toRequest(),
     deleteTable(table).toRequest(),
-    encodeTable(table.family, name, isOwned ? TABLE_IS_OWNED : 0),
+    addTable(table).toRequest(),
     ...contents.map((command) => command.toRequest()),
   ];
+}
+
+/** Removes a redirect that another process has left behind, if there is one. */
+export function removeRedirect({ nftables }: Pick<Kernel, "nftables">, name: string): void {
+  if (nftables.chains("ip", name) === undefined) return;
+  try {
+    applyCommands(nftables, [deleteTable({ family: "ip", name })]);
+  } catch (error) {
+    // An exiting process removes its own table. A table that a netlink socket owns disappears with that socket.
+    if (!hasErrno(error, "ENOENT") && !hasErrno(error, "EPERM")) throw error;
+  }
 }

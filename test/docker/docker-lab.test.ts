@@ -445,7 +445,7 @@ describeDockers("two hosts with a Docker engine each", ["ping", "bridge"], funct
       await retry(async () => expect(await lookUp("quick")).to.not.satisfy(includes(address)));
     });
 
-    itAtFullLevel("resolve without the agent, and fall back to Docker's resolver without the DNS process", async () => {
+    itAtFullLevel("resolve without the agent, and do not reach Docker's resolver without the DNS process", async () => {
       for (const signal of ["SIGTERM", "SIGKILL"] as const) {
         await lab.signal(1, signal);
         expect(await lookUp("docker2")).to.satisfy(includes(dockerAddress(2)));
@@ -456,8 +456,11 @@ describeDockers("two hosts with a Docker engine each", ["ping", "bridge"], funct
       const { supervised } = await waitForDnsProcess(lab, 1);
       await lab.signal(1, "SIGKILL");
       process.kill(-(supervised?.supervisor.pid ?? expect.fail("no supervisor")), "SIGKILL");
-      await eventually(HANG_MS, listTables, (tables) => tables.length === 0);
-      expect(await lookUp("docker1")).to.satisfy(includes(dockerAddress(1)));
+      const script = "busybox nslookup -type=a docker2. 2>&1; true";
+      const ask = () => onHost(1, "docker", "exec", "docker1", "sh", "-c", script);
+      const failure = await eventually(HANG_MS, ask, (output) => !output.includes(dockerAddress(2)));
+      expect(failure).to.include("no servers could be reached");
+      expect(await listTables()).to.deep.equal(["dcos_names_a"]);
       await lab.start(1);
       await resolvesRemote();
     });

@@ -22,6 +22,9 @@ import { QUERIES_PER_TURN } from "../../dns/sandbox/turn-queue.ts";
 import { DnsServer } from "../../dns/server.ts";
 import { listenTcp } from "../../dns/tcp.ts";
 import { openLinux } from "../../kernel/linux.ts";
+import { NETLINK_NETFILTER, Netlink } from "../../kernel/netlink/netlink.ts";
+import { encodeBatchFrame, encodeTable, TABLE_IS_OWNED } from "../../kernel/nft/batch.ts";
+import { MARKS } from "../../kernel/packet-path/identifiers.ts";
 import { linuxFiles } from "../../kernel/system/file.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/log.ts";
@@ -213,13 +216,33 @@ describe("the resolver inside a network namespace", function () {
     expect(await one.udp("db")).to.equal(RUNTIME_ANSWER);
   });
 
+  it("keeps queries from the runtime after a process is killed, until a successor has removed its redirect", async () => {
+    const namespace = namespaces.open("one");
+    const one = await furnish(namespace);
+    const script = `
+      import { PortRedirect } from "${import.meta.dir}/../../kernel/packet-path/port-redirect.ts";
+      import { DOCKER_RESOLVER } from "${import.meta.dir}/../../dns/sandbox/access.ts";
+      const to = { udp: 9, tcp: 9 };
+      new PortRedirect({ table: "${containerTable("b")}", ...DOCKER_RESOLVER, to, bypassMark: ${JSON.stringify(MARKS.dnsRelay)} });
+      process.kill(process.pid, "SIGKILL");`;
+    await namespace.kernel.enter(() => Bun.spawn([process.execPath, "-e", script])).exited;
+    expect(await one.tcp("db")).to.include("connection refused");
+    const successor = startResolver();
+    await successor.attachAll([endpoint("one", "red")]);
+    expect([await one.udp("db"), await one.udp("a.test")]).to.deep.equal(["NOERROR 10.1.2.2", RUNTIME_ANSWER]);
+    successor.removeLeftovers(containerTable("b"));
+    await successor.stop();
+    expect(await one.udp("db")).to.equal(RUNTIME_ANSWER);
+  });
+
   it("reports and retries a container that it cannot serve", async () => {
-    const one = await furnish(namespaces.open("one"));
-    const first = startResolver();
-    await first.attachAll([endpoint("one", "red")]);
+    const namespace = namespaces.open("one");
+    const one = await furnish(namespace);
+    const owner = namespace.kernel.enter(() => Netlink.open(NETLINK_NETFILTER));
+    owner.transaction([encodeTable("ip", containerTable("a"), TABLE_IS_OWNED)], encodeBatchFrame());
     await startResolver().attachAll([endpoint("one", "blue")]);
     expect(problem).to.match(/^container 10\.2\.1\.2: .*EPERM/);
-    await first.stop();
+    await owner.closeAsync();
     await until(() => problem === undefined, "the retry succeeds");
     expect(await one.udp("db")).to.equal("NOERROR 10.2.2.2");
   });
@@ -325,7 +348,7 @@ describe("the resolver inside a network namespace", function () {
     expect(located.map(({ namespacePath }) => namespacePath)).to.deep.equal([one.path, two.path]);
   });
 
-  it("replaces or cleans up a redirect that a dead agent left on a kernel without owned tables", async () => {
+  it("replaces or cleans up a redirect that a dead process has left", async () => {
     const namespace = namespaces.open("one");
     const one = await furnish(namespace);
     const table = `ip ${containerTable("a")}`;
@@ -338,7 +361,7 @@ describe("the resolver inside a network namespace", function () {
     const config = { docker_dir: join(directory, "docker"), migration_mode: "none" } as Config;
     const stored = { id: "e".repeat(64), network: "", addresses: [], mac: "", joined: true, ports: [], createdAt: 0 };
     new DockerStore(linuxFiles, config.docker_dir, log).putEndpoint({ ...stored, sandbox: namespace.path });
-    const listResources = () => shortNameResources({ config, kernel, files: linuxFiles }, log, "5.10.0");
+    const listResources = () => shortNameResources({ config, kernel, files: linuxFiles }, log);
     leave();
     expect(listResources().map(({ what }) => what)).to.deep.equal([`nftables table ${table} in ${namespace.path}`]);
     for (const { remove } of listResources()) await remove();

@@ -179,6 +179,10 @@ export class Broker {
     await this.#attachContainers();
   }
 
+  removeLeftovers(table: string): void {
+    this.#resolver.removeLeftovers(table);
+  }
+
   report(): Omit<BrokerReport, "problems"> {
     return { namespaces: this.#resolver.listNamespaces(), containerProblem: this.#containerProblem };
   }

@@ -1,5 +1,5 @@
-import { identifyProcess, isAlive } from "../../../agent/host/process.ts";
-import { messageOf } from "../../../lib/error.ts";
+import { bootId, identifyProcess, isAlive } from "../../../agent/host/process.ts";
+import { messageOf, tryOr } from "../../../lib/error.ts";
 import { startTimer } from "../../../lib/scheduling/controller.ts";
 import { ProblemRegistry } from "../../../lib/scheduling/problems.ts";
 import type { Files } from "../../../lib/storage/files.ts";
@@ -8,12 +8,15 @@ import { readTables, saveTables } from "../../process/saved-tables.ts";
 import type { Update } from "../../process/tables.ts";
 import { Broker, type BrokerOptions, type Child } from "../broker/broker.ts";
 import {
+  containerTable,
   findDnsProcess,
   processDirectory,
   type Registration,
   register,
+  SLOTS,
   type Supervision,
   savedTablesPath,
+  slotLockPath,
   terminateDnsProcess,
   unregister,
 } from "./registration.ts";
@@ -158,6 +161,7 @@ export class DnsProcess {
     const registered = findDnsProcess(files, runDir);
     if (wasServing && (registered === undefined || this.#isOwn(registered))) {
       this.#attempt("remove the files of the DNS process", () => unregister(files, runDir));
+      this.#removeLeftovers();
       await this.#failOver();
     }
     await this.broker.stop();
@@ -245,10 +249,24 @@ export class DnsProcess {
     const { files, runDir, log } = this.#options;
     const previous = findDnsProcess(files, runDir);
     this.#register();
-    if (previous === undefined || this.#isOwn(previous)) return;
-    terminateDnsProcess(previous).catch((error: unknown) => {
-      log.error("cannot stop the DNS standby responder", { problem: messageOf(error) });
-    });
+    if (previous === undefined || this.#isOwn(previous)) this.#removeLeftovers();
+    else
+      terminateDnsProcess(previous).then(
+        () => this.#removeLeftovers(),
+        (error: unknown) => log.error("cannot stop the DNS standby responder", { problem: messageOf(error) }),
+      );
+  }
+
+  /** Removes the redirects that a killed process of the other slot has left in containers. */
+  #removeLeftovers(): void {
+    const { files, runDir, supervised } = this.#options;
+    for (const slot of SLOTS.filter((each) => each !== supervised.slot)) {
+      // Without the lock, the redirects may belong to a successor.
+      const lock = tryOr(() => files.lock(slotLockPath(runDir, slot), 0), undefined);
+      if (lock === undefined) continue;
+      this.broker.removeLeftovers(containerTable(slot));
+      lock.release();
+    }
   }
 
   #save(): void {
@@ -296,5 +314,5 @@ export class DnsProcess {
 function identifySelf(child: Child, supervised: Supervision): Registration {
   const [broker, server] = [identifyProcess(process.pid), identifyProcess(child.pid)];
   if (broker === undefined || server === undefined) throw new Error("/proc does not list the DNS process");
-  return { ...server, broker, supervised };
+  return { ...server, broker, supervised, boot: bootId() };
 }

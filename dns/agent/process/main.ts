@@ -19,14 +19,7 @@ import {
 } from "../../process/channel.ts";
 import { spawnChild } from "../broker/child.ts";
 import { DnsProcess } from "./dns-process.ts";
-import {
-  containerTable,
-  FAILURE_VARIABLE,
-  processDirectory,
-  SLOTS,
-  type Supervision,
-  socketPath,
-} from "./registration.ts";
+import { containerTable, FAILURE_VARIABLE, SLOTS, type Supervision, slotLockPath, socketPath } from "./registration.ts";
 
 /** How long a new process waits for the agent that started it. */
 const AGENT_TIMEOUT_MS = 30_000;
@@ -54,7 +47,7 @@ export async function main(): Promise<void> {
 }
 
 async function run(runDir: string, supervised: Supervision): Promise<string | undefined> {
-  files.lock(`${processDirectory(runDir)}/${supervised.slot}.lock`, SLOT_TIMEOUT_MS);
+  files.lock(slotLockPath(runDir, supervised.slot), SLOT_TIMEOUT_MS);
   let channel: Channel | undefined;
   const backlog: LogEntry[] = [];
   const flushLog = (): void => {

@@ -1,4 +1,4 @@
-import { isAlive, type ProcessId, terminateProcesses } from "../../../agent/host/process.ts";
+import { bootId, isAlive, type ProcessId, terminateProcesses } from "../../../agent/host/process.ts";
 import { NetError, tryOr } from "../../../lib/error.ts";
 import { replaceSmallJson } from "../../../lib/storage/errors.ts";
 import type { Files } from "../../../lib/storage/files.ts";
@@ -18,6 +18,8 @@ export interface Registration extends ProcessId {
   readonly supervised?: Supervision;
   /** The privileged parent of the process. */
   readonly broker?: ProcessId;
+  /** The kernel's ID of the boot, because the run directory need not be a tmpfs. */
+  readonly boot?: string;
   /** Unix time in milliseconds of the last contact with an agent. Absent while an agent updates the records. */
   readonly staleSince?: number | undefined;
 }
@@ -35,6 +37,11 @@ export function processDirectory(runDir: string): string {
 
 export function socketPath(runDir: string, supervisor: ProcessId): string {
   return `${processDirectory(runDir)}/${supervisor.pid}.sock`;
+}
+
+/** A broker holds the lock of its slot until it exits. */
+export function slotLockPath(runDir: string, slot: Slot): string {
+  return `${processDirectory(runDir)}/${slot}.lock`;
 }
 
 export function savedTablesPath(runDir: string): string {
@@ -69,6 +76,11 @@ export function readRegistration(files: Files, runDir: string): Registration | u
 export function findDnsProcess(files: Files, runDir: string): Registration | undefined {
   const found = readRegistration(files, runDir);
   return found !== undefined && listProcesses(found).some(isAlive) ? found : undefined;
+}
+
+/** Returns true if a DNS process is running, or has ended since the boot without an orderly stop. */
+export function isDnsInService(files: Files, runDir: string): boolean {
+  return findDnsProcess(files, runDir) !== undefined || readRegistration(files, runDir)?.boot === bootId();
 }
 
 /** Ends a DNS process, its broker and its supervisor. Throws a NetError `busy` if one of them survives. */
