@@ -33,6 +33,8 @@ const PORT_RETRY_MS = 500;
 const REJECTION_RETRY_MS = 30_000;
 /** A restart closes all connections, so a process that exists has this long to respond. */
 const UNRESPONSIVE_MS = 15_000;
+/** systemd has this long to restart HAProxy, so that the agent's own start does not interrupt it. */
+const UNIT_RESTART_MS = 2000;
 /** Maximum time that task changes stay unsaved. */
 const SAVE_INTERVAL_MS = 5000;
 const FIRST_RETRY_MS = 250;
@@ -80,6 +82,9 @@ export class Balancer {
   #pendingSince: number | undefined;
   #newestAt: number | undefined;
   #timer: Cancel | undefined;
+  #unwatch: Cancel | undefined;
+  /** True from the master's exit or reload until the next drift check. */
+  #hasMasterEnded = false;
   #drift = { checkedAt: 0, intervalMs: 0, isRequested: false };
   #validatedAt = 0;
   #reloadFailure: { readonly message: string; readonly retryAt: number } | undefined;
@@ -185,6 +190,7 @@ export class Balancer {
   async stop(): Promise<void> {
     await this.#controller.stop();
     this.#timer?.();
+    this.#unwatch?.();
     this.#options.source.stop?.();
     this.#options.claims.set(this.#options.name, []);
     if (this.#saveAt !== undefined) this.#save();
@@ -215,8 +221,19 @@ export class Balancer {
       this.#pendingSince = undefined;
     }
     if (clock.monotonic() >= (this.#saveAt ?? Number.POSITIVE_INFINITY)) this.#save();
+    this.#watchMaster();
     this.#scheduleNextPass();
     onChange();
+  }
+
+  #watchMaster(): void {
+    this.#unwatch ??= this.#options.host.watch((wasRunning) => {
+      this.#unwatch = undefined;
+      // A missing master socket must not cause a busy loop.
+      if (!wasRunning) return;
+      this.#hasMasterEnded = true;
+      this.#controller.request();
+    });
   }
 
   #scheduleNextPass(): void {
@@ -274,7 +291,9 @@ export class Balancer {
     const { control, host, clock } = this.#options;
     const found = await control.identify().catch(async (error: unknown) => {
       this.#unresponsiveSince ??= clock.monotonic();
-      if (clock.monotonic() - this.#unresponsiveSince < UNRESPONSIVE_MS && (await host.isRunning())) throw error;
+      const silentMs = clock.monotonic() - this.#unresponsiveSince;
+      if (silentMs < UNIT_RESTART_MS && (await host.isRestarting())) throw error;
+      if (silentMs < UNRESPONSIVE_MS && (await host.isRunning())) throw error;
       return undefined;
     });
     this.#unresponsiveSince = undefined;
@@ -299,7 +318,8 @@ export class Balancer {
 
   #isDriftCheckDue(): boolean {
     const { checkedAt, intervalMs, isRequested } = this.#drift;
-    return isRequested || this.#options.clock.monotonic() + DEBOUNCE_MS >= checkedAt + intervalMs;
+    if (isRequested || this.#hasMasterEnded) return true;
+    return this.#options.clock.monotonic() + DEBOUNCE_MS >= checkedAt + intervalMs;
   }
 
   async #readState(worker: RunningWorker): Promise<Drift> {
@@ -313,12 +333,20 @@ export class Balancer {
 
   /** Reads HAProxy's state and schedules the repair of any change that another program has made. */
   async #detectDrift(worker: RunningWorker): Promise<void> {
-    const { control, log, name } = this.#options;
-    if ((await control.identify().catch(() => undefined))?.pid !== worker.pid) {
+    const { control, log, name, onChange } = this.#options;
+    const hasMasterEnded = this.#hasMasterEnded;
+    this.#hasMasterEnded = false;
+    const found = await control.identify().catch(() => undefined);
+    if (found?.pid !== worker.pid) {
       this.#worker = undefined;
+      if (found !== undefined) return;
+      this.#failure = this.#logOnce(new Error("HAProxy has exited or does not respond"), this.#failure);
+      onChange();
       return;
     }
     const { backends, pool } = await this.#readState(worker);
+    // A worker outlives a killed master for a moment.
+    if (hasMasterEnded) this.#drift.intervalMs = RELOAD_RECHECK_MS;
     // An update reads its backend back, so an earlier foreign change may not appear as a difference here.
     for (const backend of worker.servers.backends.keys()) this.#changedBackends.add(backend);
     this.#isPoolNew ||= pool;

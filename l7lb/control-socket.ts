@@ -1,4 +1,4 @@
-import type { Clock } from "../lib/clock.ts";
+import type { Cancel, Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import type { SendCommand } from "./control.ts";
 
@@ -36,5 +36,24 @@ export function createSocketSender(clock: Clock): SendCommand {
     });
     connecting.catch((error: unknown) => fail(error instanceof Error ? error.message : String(error)));
     return promise.finally(cancel);
+  };
+}
+
+/** Holds an idle connection, and calls `onEnd` once when it ends or fails. `wasOpen` is false if it never opened. */
+export function watchSocket(socket: string, onEnd: (wasOpen: boolean) => void): Cancel {
+  let [wasOpen, isWatching] = [false, true];
+  const end = (): void => {
+    if (!isWatching) return;
+    isWatching = false;
+    onEnd(wasOpen);
+  };
+  const open = (): void => {
+    wasOpen = true;
+  };
+  const connecting = Bun.connect({ unix: socket, socket: { open, data() {}, close: end, error: end } });
+  connecting.catch(end);
+  return () => {
+    isWatching = false;
+    connecting.then((connection) => connection.terminate()).catch(() => {});
   };
 }

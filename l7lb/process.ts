@@ -1,3 +1,4 @@
+import type { Cancel } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import { sleep } from "../lib/scheduling/poll.ts";
 import type { Services } from "../lib/services.ts";
@@ -24,6 +25,13 @@ export interface PoolHost {
   readonly stop: () => Promise<void>;
   /** Returns true if the master process exists, even if it does not respond. */
   readonly isRunning: () => Promise<boolean>;
+  /** Returns true while systemd is stopping or restarting HAProxy. */
+  readonly isRestarting: () => Promise<boolean>;
+  /**
+   * Calls `onEnd` once when the master process exits or reloads. The master exits if a worker crashes. `wasRunning` is
+   * false if the master could not be watched.
+   */
+  readonly watch: (onEnd: (wasRunning: boolean) => void) => Cancel;
   /** Returns true if the pool's HAProxy was started from an executable that is no longer configured. */
   readonly runsOtherProgram: () => boolean;
   readonly probe: ProbeListener;

@@ -1,6 +1,7 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { HAS_PENDING_PROXY, HOST_SERVICES } from "../../agent/contracts/packet-path.ts";
 import type { Feature } from "../../agent/feature.ts";
+import { FINDINGS_STATE } from "../../agent/http/state.ts";
 import { followBindings } from "../../cluster/definition/bindings.ts";
 import type { HostService } from "../../firewall/host/opening.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
@@ -33,6 +34,10 @@ export const l7lbFeature: Feature = {
       ]);
     const l7 = new RunningL7({
       ...context,
+      notifyStateChanged() {
+        FINDINGS_STATE.read(context.state)?.expire?.();
+        context.notifyStateChanged();
+      },
       source,
       bindings: followBindings(source.definition),
       removeObsolete: (isDesired) =>

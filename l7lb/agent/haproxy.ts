@@ -11,6 +11,7 @@ import { NetError } from "../../lib/error.ts";
 import { writeIfPossible } from "../../lib/storage/errors.ts";
 import { readText } from "../../lib/storage/text-file.ts";
 import { splitWords } from "../../lib/text/words.ts";
+import { watchSocket } from "../control-socket.ts";
 import type { HaproxyEnvironment } from "../environment.ts";
 import type { PoolHost } from "../process.ts";
 
@@ -43,6 +44,12 @@ export function createHaproxyHost(
       if (findMaster(`${directory}/haproxy.pid`).length > 0) return true;
       return unit !== undefined && existsSync(SYSTEMD) && (await run(["systemctl", "is-active", unit])).status === 0;
     },
+    async isRestarting() {
+      if (unit === undefined || !existsSync(SYSTEMD)) return false;
+      // The exit status does not distinguish "activating" and "deactivating" from "inactive".
+      return (await run(["/bin/sh", "-c", 'systemctl is-active "$0" | grep -q activating', unit])).status === 0;
+    },
+    watch: (onEnd) => watchSocket(environment.masterSocket, onEnd),
     stop: () => stopHaproxy(directory),
     async start() {
       mkdirSync(directory, { recursive: true, mode: 0o700 });

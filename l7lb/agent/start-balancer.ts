@@ -38,7 +38,7 @@ export interface StartBalancerOptions extends EnvironmentOptions {
   readonly certificateStore: CertificateStore;
   /** The ports of all pools on this node. */
   readonly claims: PortClaims;
-  /** Called when HAProxy opens or closes a port, or when its state becomes unknown. */
+  /** Called when HAProxy opens or closes a port, when its state becomes unknown, or when it fails or recovers. */
   readonly onListeners?: () => void;
 }
 
@@ -75,7 +75,7 @@ export function startBalancer(options: StartBalancerOptions): Balancer {
   });
   const { facts, self } = options.cluster;
   const source = new TunneledSource(resolved, facts.view, self.id, (backends) => balancer.change(backends, true));
-  let reportedPorts: string | undefined;
+  let reportedState: string | undefined;
   const balancer: Balancer = new Balancer({
     name,
     environment,
@@ -85,8 +85,9 @@ export function startBalancer(options: StartBalancerOptions): Balancer {
     claims,
     onChange() {
       const ports = balancer.listeners?.map(({ port }) => port).join() ?? "unknown";
-      if (ports !== reportedPorts) onListeners?.();
-      reportedPorts = ports;
+      const state = `${ports} ${balancer.failure !== undefined}`;
+      if (state !== reportedState) onListeners?.();
+      reportedState = state;
     },
     clock,
     random: Math.random,

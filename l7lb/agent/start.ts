@@ -28,6 +28,8 @@ const POLL_INTERVAL_MS = 100;
 
 export interface L7Dependencies extends Pick<FeatureContext, "clock" | "config" | "files" | "log"> {
   readonly source: ClusterSource;
+  /** Updates the agent's status. Absent without an agent. */
+  readonly notifyStateChanged?: () => void;
   /** Absent if the load balancer runs without a cluster. */
   readonly bindings?: BindingSource;
   /** Set if the load balancer replaces marathon-lb and reads all tasks from Marathon. */
@@ -92,7 +94,7 @@ export class RunningL7 implements L7State {
         ...dependencies,
         certificateStore,
         claims: this.#claims,
-        onListeners: () => this.#publish(),
+        onListeners: () => this.#handleBalancerChange(),
         adapt: (pool) => this.#adaptLabelPool(pool, management),
         onChange: () => {
           this.#updateAcmeHostnames();
@@ -180,7 +182,7 @@ export class RunningL7 implements L7State {
         ...this.#dependencies,
         certificateStore: this.#certificates.certificateStore,
         claims: this.#claims,
-        onListeners: () => this.#publish(),
+        onListeners: () => this.#handleBalancerChange(),
         reservedNames: [labelPoolName(config), ADMIN_ROUTER],
         onChange: () => {
           this.labelPool?.report().balancer()?.change([], true);
@@ -224,6 +226,11 @@ export class RunningL7 implements L7State {
       ports: listServedPorts(report, this.#listPublishedPorts(report.name, agent)),
     }));
     this.#taskSink.replace(served.map(({ name, ports }) => buildPoolTask(name, ports, agent)));
+  }
+
+  #handleBalancerChange(): void {
+    this.#publish();
+    this.#dependencies.notifyStateChanged?.();
   }
 
   /** Returns the ports in the pool's current task, which may be from the previous run of the agent. */

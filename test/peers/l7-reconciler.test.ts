@@ -268,6 +268,24 @@ for (const program of eachHaproxy()) {
       expect(lb.balancer.metrics.reloads).to.equal(0);
     });
 
+    for (const victim of ["worker", "master"]) {
+      it(`reports and replaces a killed ${victim} without waiting for a drift check`, async () => {
+        // Timers of a second or more never fire.
+        lb.clock = { ...systemClock, schedule: (ms, run) => (ms < 1000 ? systemClock.schedule(ms, run) : () => {}) };
+        await lb.apply(shop(httpBackend("shop", [a.server()])));
+        await lb.balancer.refresh();
+        const { pid } = await lb.control.identify();
+        expect([...lb.failures]).to.deep.equal([undefined]);
+        process.kill(victim === "worker" ? pid : lb.master, "SIGKILL");
+        await until(
+          () => lb.failures.size > 1 && lb.balancer.failure === undefined,
+          "HAProxy has failed and recovered",
+        );
+        expect((await lb.control.identify()).pid).to.not.equal(pid);
+        expect(await get(one)).to.equal("a");
+      });
+    }
+
     it("keeps the running process if the new executable does not work", async () => {
       await lb.apply(shop(httpBackend("shop", [a.server()])));
       await lb.leave();

@@ -13,7 +13,7 @@ import { PortClaims } from "../../../l7lb/listeners.ts";
 import type { Backend, Frontend, Pool, Server } from "../../../l7lb/pool.ts";
 import type { PoolHost } from "../../../l7lb/process.ts";
 import { listBackendEntries } from "../../../l7lb/report.ts";
-import { systemClock } from "../../../lib/clock.ts";
+import { type Clock, systemClock } from "../../../lib/clock.ts";
 import { createJsonLog } from "../../../lib/log.ts";
 import { until } from "../wait.ts";
 
@@ -87,11 +87,15 @@ export function buildPool(
 export class Reconciler {
   readonly directory = mkdtempSync(`${tmpdir()}/l7-`);
   readonly log: string[] = [];
+  /** Every failure that the reconciler has announced. */
+  readonly failures = new Set<string | undefined>();
   readonly environment: HaproxyEnvironment;
   readonly control: Control;
   readonly host: PoolHost;
   /** Lets a test replace a host operation. */
   overrides: Partial<PoolHost> = {};
+  /** Set it before the first use of `balancer`. */
+  clock: Clock = systemClock;
   readonly #name: string;
   readonly #claims: PortClaims;
   #pool = buildPool([], []);
@@ -127,7 +131,7 @@ export class Reconciler {
       },
       source: { pool: () => this.#pool, backend: (name) => this.#pool.backends.get(name) },
       files: linuxFiles,
-      clock: systemClock,
+      clock: this.clock,
       random: () => 0.5,
       log: createJsonLog(
         "test",
@@ -135,7 +139,7 @@ export class Reconciler {
         () => new Date(),
         (line) => void this.log.push(line),
       ),
-      onChange: () => {},
+      onChange: () => void this.failures.add(this.#balancer?.failure),
     });
     return this.#balancer;
   }
