@@ -16,6 +16,7 @@ export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
     const { isServing, isStarting = false, problem } = dns.process();
     // Until the process has taken over, its predecessor or `migrate` answers on the addresses.
     const report = { ...dns.report(), ...(!isServing && { waiting: [] }) };
+    const lagSeconds = dns.lagSeconds?.() ?? 0;
     const unserved = findUnservedMesosZone(report, dns.times());
     const mesosLoadFailure = dns.mesosLoadFailure?.();
     const mesosMasters = new Set(dns.mesosMasters?.().map(({ host }) => host));
@@ -27,6 +28,7 @@ export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
         ...(mesosLoadFailure !== undefined && { mesosLoadFailure }),
         ...(isOnlyServer && { unreplicatedMesosMasters: [...mesosMasters].sort() }),
         ...(problem !== undefined && { processProblem: problem }),
+        ...(isServing && lagSeconds > 0 && { lagSeconds }),
       },
       isDnsStarting: isStarting,
     };

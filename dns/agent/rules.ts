@@ -12,6 +12,8 @@ export interface DnsObservations extends ReachObservations {
 export interface ObservedDns {
   /** The reason why no DNS process serves the agent's records. */
   readonly processProblem?: string;
+  /** The seconds for which the serving process has had a backlog of changes. */
+  readonly lagSeconds?: number;
   /** Listen addresses that could not be bound, each with the conflicting process if known. */
   readonly unboundAddresses: readonly { readonly address: string; readonly holder?: BoundProcess }[];
   readonly problems: readonly string[];
@@ -48,6 +50,8 @@ export interface ObservedUpstream {
 
 /** Latency above which users notice the delay. */
 const SLOW_MS = 500;
+/** Twice the TTL of the records, which is the delay that clients expect anyway. */
+const MAX_LAG_SECONDS = 10;
 const EXTERNAL_NAMES = "external names";
 
 export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
@@ -56,10 +60,11 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
     severity: "failing",
     isOwnFailure: true,
     *find({ dns }) {
-      if (dns?.processProblem === undefined) return;
+      const isBehind = (dns?.lagSeconds ?? 0) >= MAX_LAG_SECONDS;
+      if (dns?.processProblem === undefined && !isBehind) return;
       yield {
         object: "DNS",
-        cause: dns.processProblem,
+        cause: dns?.processProblem ?? `the records have been behind the cluster for at least ${MAX_LAG_SECONDS} s`,
         remedy:
           "the agent retries automatically; if the problem persists, check its log: `journalctl -u dcos-net-agent -n 50`",
         impact: "names do not resolve on this node, or resolve from outdated records",

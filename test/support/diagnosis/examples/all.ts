@@ -439,7 +439,10 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "cni-server-replaced": [{ cniServer: { restarts: 1, recentFailure: "the process did not respond for 10 s" } }],
   "cni-server-bypassed": [{ cniServer: { restarts: 0, recentIsolatedCaller: "/system.slice/shop.service" } }],
   ...TUNNEL_EXAMPLES,
-  "dns-process": [{ dns: { ...DNS, processProblem: "the DNS process does not respond" } }],
+  "dns-process": [
+    { dns: { ...DNS, processProblem: "the DNS process does not respond" } },
+    { dns: { ...DNS, lagSeconds: 12 } },
+  ],
   "dns-address": [
     { dns: { ...DNS, unboundAddresses: [{ address: "198.51.100.1:53", holder: { pid: 812, program: "dnsmasq" } }] } },
     {

@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { diagnose } from "../../../../agent/health/diagnose.ts";
 import type { ApiState } from "../../../../agent/http/state.ts";
 import { DNS_FINDINGS } from "../../../../dns/agent/findings.ts";
 import { DNS_STATE } from "../../../../dns/agent/state.ts";
@@ -15,6 +16,18 @@ describe("the DNS observations", () => {
   it("include an unbound address, except while the previous server still answers on it", () => {
     expect(listUnbound(false)).to.deep.equal([{ address: "198.51.100.1:53" }]);
     expect(listUnbound(true)).to.deep.equal([]);
+  });
+
+  it("fail the node once the serving process has been behind for ten seconds", () => {
+    const listFindings = (lag: number, isServing: boolean) => {
+      const report = { waiting: [], problems: [], forwarding: { zones: [] } };
+      const dns = { report: () => report, times: () => [], process: () => ({ isServing }), lagSeconds: () => lag };
+      const state = DNS_STATE.provide(() => dns as never) as unknown as ApiState;
+      const observed = DNS_FINDINGS.observe(state, { hasDefaultRoute: true, portHolder: () => undefined });
+      return diagnose(observed, () => 0, DNS_FINDINGS.rules).map(({ kind, severity }) => `${severity} ${kind}`);
+    };
+    expect(listFindings(10, true)).to.deep.equal(["failing dns-process"]);
+    expect([listFindings(9, true), listFindings(10, false)]).to.deep.equal([[], []]);
   });
 
   it("include the mesos zone only if queries have recently failed and no master has ever answered", () => {
