@@ -54,6 +54,8 @@ export interface Replication {
   /** A separated peer is behind another NAT router, and receives records only through other nodes. */
   listLivePeers(): { readonly direct: readonly string[]; readonly separated: readonly string[] };
   listOutdatedPeers(): Peers["outdated"];
+  /** Returns true if this node has seeds or has known other members. */
+  expectsOthers(): boolean;
   /** Returns the live peers with which exchanges keep failing. */
   failingPeers(): ReplicationResult["failed"];
   readonly exchanges: { readonly succeeded: number; readonly failed: number };
@@ -109,6 +111,10 @@ export class ClusterDefinition implements DefinitionReader {
 
   get syncState(): SyncState {
     return this.#syncState;
+  }
+
+  get isStranded(): boolean {
+    return !this.storage.hasSynced && this.#replication?.expectsOthers() === true;
   }
 
   get maxVersion(): number {

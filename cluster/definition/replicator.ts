@@ -38,7 +38,7 @@ const CONSULT_LIMIT_MS = 8000;
 export interface ReplicatorOptions extends Pick<Services, "log" | "clock" | "random"> {
   readonly definition: ClusterDefinition;
   readonly rpc: Rpc;
-  readonly member: { readonly view: FactView; members(): Iterable<KnownMember> };
+  readonly member: { readonly view: FactView; members(): Iterable<KnownMember>; expectsOthers(): boolean };
   readonly nat?: Pick<NatPaths, "isSeparated" | "isMasqueraded" | "paths">;
   /** Returns true once gossip has discovered the reachable members. */
   readonly isMembershipSettled: () => boolean;
@@ -124,6 +124,10 @@ export class Replicator implements Replication {
   listOutdatedPeers(): Peers["outdated"] {
     this.#refreshPeers();
     return this.#peers.outdated;
+  }
+
+  expectsOthers(): boolean {
+    return this.#options.member.expectsOthers();
   }
 
   failingPeers(): ReplicationResult["failed"] {

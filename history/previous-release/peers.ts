@@ -72,3 +72,12 @@ export interface RecordConverter {
   /** Returns the records in a form that every possible leader can read. */
   toLogEntry(records: readonly DefinitionRecord[]): readonly DefinitionRecord[];
 }
+
+/**
+ * Removes the nodes without an allocation from the voters. Release 0.5.0 stores its contact record, and thus claims a
+ * vote, even if its join never completes. If no voter has an allocation, the cluster has had no leader, and all remain.
+ */
+export function omitUnadmitted(voters: Set<string>, allocations: ReadonlyMap<string, unknown>): Set<string> {
+  const admitted = voters.intersection(allocations);
+  return admitted.size === 0 ? voters : admitted;
+}

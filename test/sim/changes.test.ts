@@ -1,14 +1,18 @@
 import { expect } from "chai";
+import { register } from "../../cluster/allocation/register.ts";
+import { buildRegistry, createDraft } from "../../cluster/allocation/registry.ts";
 import { serializeNetwork } from "../../cluster/allocation/stored.ts";
 import { listVoters } from "../../cluster/definition/changes/majority.ts";
 import { listConflicts } from "../../cluster/definition/changes/objects.ts";
 import { ACTIVE_NETWORK_KEY, activeNetworkKind } from "../../cluster/definition/kinds/allocation.ts";
+import { contactKind } from "../../cluster/definition/kinds/contact.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
+import { storeAllocation } from "../../cluster/masters/records.ts";
 import { messageOf } from "../../lib/error.ts";
 import { byLevel } from "../support/level.ts";
 import { SEED } from "../support/seed.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
-import { network as overlayNetwork } from "../unit/cluster/allocation/fixture.ts";
+import { node, network as overlayNetwork } from "../unit/cluster/allocation/fixture.ts";
 import { runHistory } from "./operations/change-history.ts";
 import { Network } from "./operations/network.ts";
 import { type Replica, startReplica } from "./operations/replica.ts";
@@ -95,7 +99,38 @@ describe("operators' changes", () => {
       expect(await set(nodes[1], "majority")).to.include({ hasMajority: true });
       divide();
       await network.time.run(180_000);
-      expect(listVoters(nodes[3].definition, "n4").size).to.equal(7);
+      expect(listVoters(nodes[3].definition).size).to.equal(7);
+    });
+
+    const startJoiner = ({ host }: Replica, side: number) =>
+      startReplica(network, Object.assign(network.addHost(), { clockSkewMs: 0, side }), { seeds: [host] });
+
+    it("are refused by a host that was cut off before it met the cluster, and it brings no vote to a minority", async () => {
+      divide(0, 0, 1, 1);
+      const joiner = await startJoiner(nodes[2], 2);
+      await network.time.run(60_000);
+      expect(await set(joiner, "lone")).to.include("has not completed its join");
+      joiner.host.side = 1;
+      await network.time.run(180_000);
+      expect(joiner.definition.syncState).to.equal("synced");
+      expect(await set(nodes[2], "minority")).to.include("reaches only 2 of 4 nodes");
+    });
+
+    it("count a new host only once the leader has allocated its addresses, even if it claims a vote", async () => {
+      const draft = createDraft(buildRegistry(overlayNetwork(), []));
+      const allocate = ({ host }: Replica): void => {
+        register(draft, node(host.id, host.ip), () => undefined);
+        storeAllocation(nodes[0].definition, draft.records.get(host.id) ?? expect.fail(), 1);
+      };
+      for (const each of nodes) allocate(each);
+      const [joiner, claimant] = [await startJoiner(nodes[2], 0), await startJoiner(nodes[2], 0)];
+      claimant.definition.put(contactKind, claimant.host.id, claimant.host.endpoint);
+      await network.time.run(30_000);
+      expect(nodes[2].definition.get(contactKind, joiner.host.id)).to.equal(undefined);
+      expect(listVoters(nodes[2].definition).size).to.equal(4);
+      allocate(joiner);
+      await network.time.run(120_000);
+      expect(listVoters(nodes[2].definition).size).to.equal(5);
     });
 
     it("are not confirmed if the majority is lost before it has stored them", async () => {

@@ -56,6 +56,6 @@ export class OperatorChanges {
     const definition = this.#definition;
     const { direct, separated } = definition.listLivePeers();
     const isConcurrent = (definition.record(OBJECT_KINDS[type], key)?.changes?.length ?? 0) > 1;
-    return isConcurrent || direct.length + separated.length + 1 < listVoters(definition, definition.self).size;
+    return isConcurrent || direct.length + separated.length + 1 < listVoters(definition).size;
   }
 }

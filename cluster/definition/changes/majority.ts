@@ -1,4 +1,5 @@
-import { ACTIVE_NETWORK_KEY, activeNetworkKind } from "../kinds/allocation.ts";
+import { omitUnadmitted } from "../../../history/previous-release/peers.ts";
+import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../kinds/allocation.ts";
 import { contactKind } from "../kinds/contact.ts";
 import type { DefinitionReader } from "../record-set.ts";
 
@@ -8,19 +9,34 @@ const MAX_CONSULTED_VOTERS = 32;
 /** A copy of the definition that can ask the other nodes. */
 export interface Electorate extends DefinitionReader {
   readonly self: string;
+  /** True if this node expects other nodes, but has never merged its copy with theirs. */
+  readonly isStranded: boolean;
   consult(isEnough: (reached: ReadonlySet<string>) => boolean): Promise<ReadonlySet<string>>;
   listLivePeers(): { readonly direct: readonly string[]; readonly separated: readonly string[] };
 }
 
 /** Returns the IDs of the nodes that have a vote. A node counts from its admission until it leaves or is forgotten. */
-export function listVoters(definition: DefinitionReader, self: string): Set<string> {
+export function listVoters(definition: Electorate): Set<string> {
   const contacts = definition.list(contactKind);
-  return new Set(contacts.size === 0 ? [self] : contacts.keys());
+  if (contacts.size > 0) return omitUnadmitted(new Set(contacts.keys()), definition.list(allocationKind));
+  return new Set(hasJoined(definition) ? [definition.self] : []);
+}
+
+/**
+ * Returns true once a leader has allocated this node's addresses. A cluster that has never had a leader consists of the
+ * nodes that have met, or of a node that expects no others.
+ */
+function hasJoined(definition: Electorate): boolean {
+  const allocations = definition.list(allocationKind);
+  if (allocations.size === 0) return !definition.isStranded;
+  const own = allocations.get(definition.self);
+  return own !== undefined && own.released !== true;
 }
 
 /** Returns true if this node may become a voter. Otherwise, joins could give both sides of a partition a majority. */
 export async function mayVote(definition: Electorate): Promise<boolean> {
-  const voters = listVoters(definition, definition.self);
+  if (!hasJoined(definition)) return false;
+  const voters = listVoters(definition);
   const isEnough = (side: ReadonlySet<string>): boolean => isMajority(definition, voters, side);
   if (voters.size <= MAX_CONSULTED_VOTERS) return isEnough(await definition.consult(isEnough));
   const { direct, separated } = definition.listLivePeers();

@@ -87,14 +87,15 @@ export class OperatorChange {
     if (this.#engine !== undefined)
       return this.#engine.sync(this.#engineRequest).catch((error) => this.#abandonEngine(error));
     if (force === true) return;
-    const voters = listVoters(definition, definition.self);
+    const voters = listVoters(definition);
     const reached = await definition.consult((side) => isMajority(definition, voters, side));
     if (isMajority(definition, voters, reached)) return;
     const override = force === undefined ? "forget the nodes that are lost" : "pass --force";
-    const own = voters.has(definition.self) ? "including itself" : "and has no vote until it reaches a majority";
+    const own = voters.has(definition.self) ? "including itself" : "and has no vote until it has joined a majority";
+    const reach = `this node reaches only ${reached.intersection(voters).size} of ${voters.size} nodes, ${own}`;
     throw new NetError("unavailable", {
       tried,
-      reason: `this node reaches only ${reached.intersection(voters).size} of ${voters.size} nodes, ${own}`,
+      reason: voters.size === 0 ? "this node has not completed its join" : reach,
       remedy: `nothing was changed; start the other nodes, use a node that reaches them, or ${override}`,
     });
   }
@@ -122,7 +123,7 @@ export class OperatorChange {
     const { definition } = this.#context;
     const { tried, force } = this.#request;
     const { stored } = await definition.replicate();
-    const voters = listVoters(definition, definition.self);
+    const voters = listVoters(definition);
     const side = new Set([...stored, ...definition.listLivePeers().separated]);
     const nodes = voters.union(new Set(stored)).size;
     const receipt = { storedOn: stored, nodes, hasMajority: isMajority(definition, voters, side) };
