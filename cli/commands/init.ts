@@ -10,11 +10,13 @@ import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import { JoinTokens, type TokenRecord } from "../../cluster/join/tokens.ts";
 import { selectOwnAddresses } from "../../cluster/membership/own-address.ts";
 import { formatIp, formatPrefix, parsePrefix } from "../../lib/address.ts";
+import { systemClock } from "../../lib/clock.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import { findAdvertisedAddress, findPublicAddress, selectAdvertiseAddress } from "../membership/address.ts";
 import { checkSameSettings, formatReport, planDefaults, reportCurrent } from "../membership/defaults.ts";
 import { planEncryption } from "../membership/encryption.ts";
 import { alreadyMemberError, checkSameAddress, type ExistingSetup, findExistingSetup } from "../membership/existing.ts";
+import { waitUntilJoinable } from "../membership/healthy.ts";
 import { formatJoinDefaults } from "../membership/join-defaults.ts";
 import { type MesosOptions, mesosAgentOption, readMesosOptions } from "../membership/mesos.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
@@ -105,7 +107,7 @@ export function addInit(program: Command, app: App): void {
       "after",
       `
 This command checks the kernel, generates the cluster secret, writes the settings, starts the agent
-and waits until it is healthy. The host becomes the master: it allocates subnets and can also run
+and waits until other hosts can join. The host becomes the master: it allocates subnets and can run
 containers. Existing settings are kept, and conflicts are reported. To undo, run \`dcos-net leave\`.
 The cluster uses free private ranges and requires encryption. Your own settings and options take
 precedence over a preset. Hosts that join get the preset's settings too, except those for masters.
@@ -147,6 +149,8 @@ export async function init(app: App, options: InitOptions, saved: SavedCluster |
   // Register the token before the agent listens, because other hosts may already be waiting.
   if (token !== undefined && !wasComplete) record = registerToken(tokens, token, options);
   const { node, changed, restored } = await startFirstNode(app, host, wasComplete ? undefined : saved);
+  if (!wasComplete)
+    await waitUntilJoinable({ files, runDir: host.config.run_dir, remedy: TIMEOUT_REMEDY }, systemClock);
   const health = reportHealth(app, host);
   if (wasComplete) {
     return show(out, json, { node, ...output, warnings, changed }, () => [

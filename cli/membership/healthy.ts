@@ -76,6 +76,30 @@ export async function waitUntilSynced(
   note("this node cannot change the cluster until it receives the cluster definition; check `dcos-net status`");
 }
 
+/** Waits until another host can join through this new master. Throws a NetError `timeout` that names the obstacle. */
+export async function waitUntilJoinable(
+  { files, runDir, remedy }: Pick<WaitOptions, "files" | "runDir" | "remedy">,
+  clock: Clock,
+): Promise<void> {
+  let obstacle: string | undefined;
+  await pollUntil(clock, TIMEOUT_MS, () => {
+    obstacle = findJoinObstacle(readStatus(files, runDir));
+    return obstacle === undefined;
+  });
+  if (obstacle === undefined) return;
+  const reason = `no host can join after ${TIMEOUT_MS / 1000} s: ${obstacle}; the agent keeps retrying`;
+  throw new NetError("timeout", { tried: "complete the node setup", reason, remedy });
+}
+
+function findJoinObstacle(status: AgentStatus | undefined): string | undefined {
+  if (status?.cluster === undefined) return "the agent is not running";
+  const { epoch, leader, alive } = status.cluster;
+  if (epoch === undefined) return "this node has no overlay assignment";
+  // With other nodes, another master may lead.
+  if (leader?.leads !== true && alive <= 1) return leader?.problem ?? "this node is not the leader";
+  return status.isFirewallPending ? "the host's firewall is not open yet" : undefined;
+}
+
 /**
  * Waits until the user's next Docker command can use the overlays. A timeout is not an error, because `status` reports
  * a network that cannot be created.

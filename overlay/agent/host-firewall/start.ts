@@ -39,6 +39,8 @@ const BACKOFF_MS = { first: 1000, max: 30_000 };
 const MAX_WAIT_MS = 5000;
 
 export interface HostFirewallOptions extends Pick<FeatureContext, "config" | "kernel" | "files" | "log" | "retries"> {
+  /** Called when `isPending` may have become false. */
+  readonly notifyStateChanged?: () => void;
   readonly clock?: Clock;
   /** Bridges to allow in addition to the overlay bridges. */
   readonly otherBridges: () => readonly string[];
@@ -65,6 +67,8 @@ export interface HostFirewall {
   readonly whenOpen: () => Promise<void>;
   /** Returns true once a pass has tried to allow the traffic of this cluster and WireGuard port. */
   readonly hasTried: (cluster: Cluster, wireguardPort: number | undefined) => boolean;
+  /** Returns true until a pass has tried to allow the cluster's ports and the current overlays. */
+  readonly isPending: () => boolean;
   /** Stops reconciling. The firewall rules stay in place, so that container traffic continues. */
   stop(): Promise<void>;
 }
@@ -108,9 +112,11 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
       try {
         await runPass();
       } finally {
+        const wasPending = served !== undefined || (triedUpdate === undefined && update !== undefined);
         triedUpdate = update;
         served?.resolve();
         if (pending === served) pending = undefined;
+        if (wasPending) options.notifyStateChanged?.();
       }
     },
     pace: [MAX_GAP_MS, REST_MS],
@@ -146,6 +152,7 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
       return waitAtMost(MAX_WAIT_MS, pending.promise, clock);
     },
     hasTried: (cluster, wireguardPort) => triedUpdate?.[0] === cluster && triedUpdate[3] === wireguardPort,
+    isPending: () => triedUpdate === undefined || pending !== undefined,
     stop() {
       serviceCheck.cancel();
       return controller.stop();

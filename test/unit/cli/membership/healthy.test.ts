@@ -3,18 +3,20 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { statusPath } from "../../../../agent/status/status-file.ts";
-import { waitUntilSynced } from "../../../../cli/membership/healthy.ts";
+import { waitUntilJoinable, waitUntilSynced } from "../../../../cli/membership/healthy.ts";
 import { linuxFiles } from "../../../../kernel/system/file.ts";
+import { messageOf } from "../../../../lib/error.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 
-describe("the wait for the cluster definition after init and join", () => {
+describe("the waits at the end of init and join", () => {
   let runDir: string;
   before(() => {
     runDir = mkdtempSync(join(tmpdir(), "dcos-net-sync-"));
   });
   after(() => rmSync(runDir, { recursive: true }));
 
-  const report = (cluster: object) => writeFileSync(statusPath(runDir), JSON.stringify({ version: 2, cluster }));
+  const report = (cluster: object, more = {}) =>
+    writeFileSync(statusPath(runDir), JSON.stringify({ version: 2, cluster, ...more }));
 
   function startWait(cluster: object) {
     const clock = fakeClock();
@@ -25,7 +27,7 @@ describe("the wait for the cluster definition after init and join", () => {
     return { clock, events };
   }
 
-  it("lasts until the node accepts changes", async () => {
+  it("last until the node accepts changes", async () => {
     const { clock, events } = startWait({ isSettled: true, isSynced: false });
     await clock.advance(5000);
     expect(events).to.deep.equal([]);
@@ -34,9 +36,31 @@ describe("the wait for the cluster definition after init and join", () => {
     expect(events).to.deep.equal(["done"]);
   });
 
-  it("ends with a warning if the definition does not arrive", async () => {
+  it("end with a warning if the definition does not arrive", async () => {
     const { clock, events } = startWait({ isSettled: true, isSynced: false });
     await clock.advance(30_100);
     expect(events.join("\n")).to.match(/^this node cannot change the cluster .*\ndone$/);
   });
+
+  const LEADER = { alive: 1, epoch: 1, leader: { leads: true } };
+  for (const [obstacle, cluster, more] of [
+    ["no overlay assignment", { ...LEADER, epoch: undefined }, {}],
+    ["the store is locked", { ...LEADER, leader: { leads: false, problem: "the store is locked" } }, {}],
+    ["firewall is not open", LEADER, { isFirewallPending: true }],
+  ] as const) {
+    it(`last until a host can join, or fail with "${obstacle}"`, async () => {
+      const clock = fakeClock();
+      const wait = () =>
+        waitUntilJoinable({ files: linuxFiles, runDir, remedy: "retry" }, clock).then(() => "done", messageOf);
+      report(cluster, more);
+      const first = wait();
+      await clock.advance(60_000);
+      const second = wait();
+      await clock.advance(60_100);
+      report(LEADER);
+      await clock.advance(100);
+      expect(await first).to.include(obstacle);
+      expect(await second).to.equal("done");
+    });
+  }
 });
