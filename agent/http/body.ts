@@ -1,7 +1,7 @@
 import type { GenericSchema } from "valibot";
 import { readWhole } from "../../lib/clients/stream.ts";
 import { messageOf } from "../../lib/error.ts";
-import { findExcessiveNesting, NESTING_PROBLEM } from "../../lib/formats/nesting.ts";
+import { findExcessiveNesting, NESTING_PROBLEM } from "../../lib/formats/limits.ts";
 import { isObject } from "../../lib/formats/object.ts";
 import { validate } from "../../lib/formats/schema.ts";
 import type { HttpRequest } from "../../lib/listeners/http-server.ts";

@@ -1,6 +1,6 @@
 import { NetError, tryOr } from "../error.ts";
 import { DocumentError, decodeText, formatTextPosition, positionAt, type TextPosition } from "./encoding.ts";
-import { findExcessiveNesting, NESTING_PROBLEM } from "./nesting.ts";
+import { findExcessiveNesting, NESTING_PROBLEM } from "./limits.ts";
 import type { YamlText } from "./yaml-text.ts";
 
 const loadJson = () => require("./json-text.ts") as typeof import("./json-text.ts");

@@ -1,5 +1,5 @@
 import { type Alias, isAlias, isCollection, isMap, isNode, isPair, isScalar, type Node, type YAMLMap } from "yaml";
-import { MAX_NESTING, NESTING_PROBLEM } from "./nesting.ts";
+import { MAX_NESTING, NESTING_PROBLEM } from "./limits.ts";
 
 export const MAX_ALIASED_VALUES = 1_000_000;
 /** A long text counts as several values. */

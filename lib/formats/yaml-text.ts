@@ -11,7 +11,7 @@ import {
   visit,
 } from "yaml";
 import { DocumentError, formatCodePoint, INVISIBLE, type TextPosition } from "./encoding.ts";
-import { NESTING_PROBLEM } from "./nesting.ts";
+import { NESTING_PROBLEM } from "./limits.ts";
 import { findYamlProblem } from "./yaml-limits.ts";
 
 type Content = Document.Parsed;
