@@ -23,7 +23,7 @@ const TOP_LEVEL_FILES = [
 ];
 
 /** Builds the archive and returns its path. */
-export function makeArchive({ arch, executable, work, to }: Omit<PackageOptions, "revision" | "compress">): string {
+export function makeArchive({ arch, executable, work, to }: Omit<PackageOptions, "revision" | "compression">): string {
   process.umask(0o022);
   const name = `dcos-net-${manifest.version}-linux-${arch}`;
   const prepare = (path: string): string => {

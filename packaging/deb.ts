@@ -17,7 +17,7 @@ const MAINTAINER = DEBEMAIL
   : `${DEBFULLNAME || "Unattributed build"} <no-address@build.invalid>`;
 
 /** Builds the .deb and returns its path. */
-export function makeDeb({ arch, executable, revision, compress, work, to }: PackageOptions): string {
+export function makeDeb({ arch, executable, revision, compression: level, work, to }: PackageOptions): string {
   const tree = join(work, "deb");
   const version = `${manifest.version}-${revision}`;
   const file = join(to, `dcos-net_${version}_${DEBIAN_ARCHITECTURES[arch]}.deb`);
@@ -49,10 +49,10 @@ ${DESCRIPTION.replace(/^/gm, " ")}
     writeFileSync(join(tree, "DEBIAN", name), text);
     chmodSync(join(tree, "DEBIAN", name), 0o755);
   }
-  // Compress with gzip, because dpkg can unpack it on every supported distribution.
-  const compression = compress ? "-Zgzip" : "-Znone";
+  // Compress with xz, because Debian 11's dpkg cannot unpack zstd.
+  const compression = level === 0 ? ["-Znone"] : ["-Zxz", `-z${level}`];
   const time = `SOURCE_DATE_EPOCH=${commitTime()}`;
-  run(["env", time, "dpkg-deb", "--root-owner-group", compression, "--build", tree, file], work);
+  run(["env", time, "dpkg-deb", "--root-owner-group", ...compression, "--build", tree, file], work);
   return file;
 }
 

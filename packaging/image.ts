@@ -22,7 +22,7 @@ const pathOf = ({ digest }: Pick<Descriptor, "digest">): string => `blobs/${dige
 const encode = (value: unknown): Buffer => Buffer.from(JSON.stringify(value));
 
 /** Builds the container image for `l7 marathon-lb` and `mesos-dns` as an OCI archive, and returns its path. */
-export function makeImage({ arch, executable, compress, work, to }: PackageOptions): string {
+export function makeImage({ arch, executable, compression, work, to }: PackageOptions): string {
   process.umask(0o022);
   const layout = join(work, "layout");
   mkdirSync(join(layout, "blobs/sha256"), { recursive: true });
@@ -38,7 +38,7 @@ export function makeImage({ arch, executable, compress, work, to }: PackageOptio
     packDirectory(join(work, name), join(work, `${name}.tar`));
     return readFileSync(join(work, `${name}.tar`));
   });
-  const layers = tars.map((tar) => addBlob("layer.v1.tar+gzip", gzipSync(tar, { level: compress ? 6 : 0 })));
+  const layers = tars.map((tar) => addBlob("layer.v1.tar+gzip", gzipSync(tar, { level: compression })));
   const platform = { architecture: DEBIAN_ARCHITECTURES[arch], os: "linux" };
   const config = addBlob("config.v1+json", encode({ ...platform, ...describeImage(tars.map(digestOf)) }));
   const mediaType = `${MEDIA_TYPE}.manifest.v1+json`;

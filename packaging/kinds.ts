@@ -4,8 +4,8 @@ export interface PackageOptions {
   readonly executable: string;
   /** Orders packages of the same version; higher is newer. */
   readonly revision: number;
-  /** Compression takes most of the build time, so most tests disable it. */
-  readonly compress: boolean;
+  /** The level of compression from 0 (none) to 9. It takes most of the build time, so tests use 0 or 1. */
+  readonly compression: number;
   /** An empty scratch directory. */
   readonly work: string;
   /** The output directory. */

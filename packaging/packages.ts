@@ -12,9 +12,11 @@ import { queryGit } from "./tree.ts";
 
 // Builds the archive, the .deb and the .rpm, or the container image, for each architecture. Run `make build` first.
 //
-//   bun packaging/packages.ts [--arch x64,arm64] [--kind archive,deb,rpm,image] [--revision 7] [--plain] [--to dist]
+//   bun packaging/packages.ts [--arch x64,arm64] [--kind archive,deb,rpm,image] [--revision 7] [--to dist]
+//     [--plain | --level 6]
 //
-// `--plain` disables compression. The default revision is the number of commits, so later builds sort as newer.
+// `--level` sets the compression of the packages and the image, and `--plain` disables it. The default revision is the
+// number of commits, so later builds sort as newer.
 
 const ROOT = join(import.meta.dir, "..");
 const DIST = join(ROOT, "dist");
@@ -25,6 +27,7 @@ const { values } = parseArgs({
     arch: { type: "string", default: ARCHES.join(",") },
     kind: { type: "string", default: "archive,deb,rpm" },
     revision: { type: "string", default: queryGit("rev-list", "--count", "HEAD") ?? "1" },
+    level: { type: "string", default: "6" },
     plain: { type: "boolean", default: false },
     to: { type: "string", default: DIST },
   },
@@ -46,6 +49,8 @@ function prepareExecutable(arch: Arch): string {
   return path;
 }
 
+const compression = values.plain ? 0 : Number(values.level);
+if (!/^[1-9]$/.test(values.level)) throw new Error("--level must be a number from 1 to 9");
 const to = resolve(values.to);
 mkdirSync(to, { recursive: true });
 for (const arch of parseSelection(values.arch, ARCHES)) {
@@ -54,7 +59,7 @@ for (const arch of parseSelection(values.arch, ARCHES)) {
     const work = mkdtempSync(join(DIST, "packing-"));
     try {
       const revision = Number(values.revision);
-      const file = KINDS[kind]({ arch, executable, revision, compress: !values.plain, work, to });
+      const file = KINDS[kind]({ arch, executable, revision, compression, work, to });
       console.log(`packed ${relative(process.cwd(), file)}`);
     } finally {
       rmSync(work, { recursive: true, force: true });

@@ -10,7 +10,7 @@ import { commitTime, RED_HAT, stage } from "./tree.ts";
 const ARCHITECTURES = { x64: "x86_64", arm64: "aarch64" } as const;
 
 /** Builds the .rpm and returns its path. */
-export function makeRpm({ arch, executable, revision, compress, work, to }: PackageOptions): string {
+export function makeRpm({ arch, executable, revision, compression, work, to }: PackageOptions): string {
   const tree = join(work, "rpm");
   const files = stage(tree, executable, RED_HAT, {
     "usr/share/licenses/dcos-net/LICENSE": { from: "LICENSE" },
@@ -44,8 +44,8 @@ ${Object.entries(RPM_SCRIPTS).map(formatScriptlet).join("\n")}`;
   const macros = {
     _topdir: join(work, "rpmbuild"),
     _rpmdir: join(work, "made"),
-    // Compress with gzip, because rpm can unpack it on every supported distribution.
-    _binary_payload: compress ? "w6.gzdio" : "w0.gzdio",
+    // Compress with xz, because rpm can unpack it on every supported distribution.
+    _binary_payload: compression === 0 ? "w0.gzdio" : `w${compression}.xzdio`,
     // Disable post-processing, because strip(1) damages the program embedded in the executable.
     __os_install_post: "%{nil}",
     debug_package: "%{nil}",
