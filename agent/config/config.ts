@@ -74,10 +74,13 @@ export function readConfigFromEnv(schema: Schema, env: ConfigSources["env"]): Co
 /** Merges the sources in increasing precedence: built-in defaults, unit defaults, the file and the environment. */
 export function inspectConfig(schema: Schema, { text, file, env }: ConfigSources): Settings {
   const { given, positionOf, problems, warnings = [] } = openFile(schema, text, file);
-  for (const key of Object.keys(given)) {
-    if (!isKey(schema, key) && !listRetired(schema).has(key))
-      problems.push(`${positionOf(key)}: unknown setting ${JSON.stringify(key)}${suggestKey(schema, key)}`);
+  const unknown = Object.keys(given).filter((key) => !isKey(schema, key) && !listRetired(schema).has(key));
+  for (const key of unknown.slice(0, MAX_UNKNOWN_SHOWN)) {
+    const name = JSON.stringify(key.slice(0, MAX_KEY_SHOWN));
+    problems.push(`${positionOf(key)}: unknown setting ${name}${suggestKey(schema, key)}`);
   }
+  if (unknown.length > MAX_UNKNOWN_SHOWN)
+    problems.push(`${file}: ${unknown.length - MAX_UNKNOWN_SHOWN} more settings are unknown`);
   const values: Partial<Record<Key, string | number>> = {};
   const origins: Partial<Record<Key, string>> = {};
   const isDcosMode = schema.migration_mode.accept(findRawValue("migration_mode", given, file, env)[0]) === "dcos";
@@ -117,6 +120,8 @@ function findRawValue(
   return [env[defaultVariable], defaultVariable];
 }
 
+const MAX_UNKNOWN_SHOWN = 20;
+const MAX_KEY_SHOWN = 80;
 const REMEDY = "list the settings with `dcos-net config show`, or look one up with `dcos-net config explain KEY`";
 
 export function describeType({ article, type }: Setting): string {

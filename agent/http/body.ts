@@ -1,7 +1,7 @@
 import type { GenericSchema } from "valibot";
 import { readWhole } from "../../lib/clients/stream.ts";
 import { messageOf } from "../../lib/error.ts";
-import { findExcessiveNesting, NESTING_PROBLEM } from "../../lib/formats/limits.ts";
+import { findJsonExcess } from "../../lib/formats/limits.ts";
 import { isObject } from "../../lib/formats/object.ts";
 import { validate } from "../../lib/formats/schema.ts";
 import type { HttpRequest } from "../../lib/listeners/http-server.ts";
@@ -27,7 +27,8 @@ export async function readJson(request: HttpRequest, tried: string): Promise<unk
   if (bytes === undefined) throw bodyTooLargeError(tried);
   try {
     const text = new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-    if (findExcessiveNesting(text) !== undefined) throw new Error(NESTING_PROBLEM);
+    const excess = findJsonExcess(text);
+    if (excess !== undefined) throw new Error(excess.reason);
     return JSON.parse(text);
   } catch (error) {
     const remedy = "send UTF-8 JSON with keys and strings in double quotes";

@@ -1,5 +1,6 @@
 import * as v from "valibot";
 import { asNetError, NetError } from "../../lib/error.ts";
+import { EXPORT_LIMITS, findJsonExcess } from "../../lib/formats/limits.ts";
 import { validateJson } from "../../lib/formats/schema.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { type Allocations, parseBackup, serializeBackup } from "../allocation/backup.ts";
@@ -54,6 +55,8 @@ export function readClusterBackup(files: Pick<Files, "read">, path: string): Clu
 
 export function parseClusterBackup(bytes: Uint8Array, source: string): ClusterBackup {
   try {
+    const excess = findJsonExcess(new TextDecoder().decode(bytes), EXPORT_LIMITS);
+    if (excess !== undefined) throw unreadableDataError(source, excess.reason);
     const allocations = parseBackup(bytes, source);
     return { allocations, ...validateJson(additionsSchema, bytes, (reason) => unreadableDataError(source, reason)) };
   } catch (error) {

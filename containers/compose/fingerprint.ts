@@ -1,5 +1,5 @@
-import { parseAllDocuments } from "yaml";
 import { tryOr } from "../../lib/error.ts";
+import { parseForeignYaml } from "../../lib/formats/yaml-text.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import { DIGEST_LENGTH } from "./api.ts";
 import type { ComposeModel } from "./model.ts";
@@ -22,11 +22,11 @@ export function hashProject(
   return { digests: contents.map(hash), fingerprint: hash(JSON.stringify([normalized, images])) };
 }
 
-/** Drops comments, formatting, the order of keys and image tags. Throws if an alias cannot be resolved. */
+/** Drops comments, formatting, the order of keys and image tags. Throws for a bad alias or an exceeded limit. */
 function normalize(text: string): string {
-  const documents = parseAllDocuments(text, { schema: "failsafe", merge: true, logLevel: "silent" });
+  const documents = parseForeignYaml(text, { schema: "failsafe", merge: true });
   return JSON.stringify(
-    documents.map((document) => document.toJS({ maxAliasCount: 10_000 })),
+    documents.map(({ value }) => value),
     (key, value: unknown) => {
       // An extension has an effect only through its aliases, which have been resolved.
       if (key.startsWith("x-")) return undefined;

@@ -1,7 +1,8 @@
 import * as v from "valibot";
-import { parse } from "yaml";
 import { NetError } from "../../lib/error.ts";
+import { DocumentError } from "../../lib/formats/encoding.ts";
 import { validate } from "../../lib/formats/schema.ts";
+import { parseForeignYaml } from "../../lib/formats/yaml-text.ts";
 
 // Compose has already resolved variables, anchors, `extends` and `include`. Values keep Compose's `$$` escapes, so they
 // can be copied to an override file unchanged.
@@ -70,14 +71,18 @@ export type ComposeNetwork = v.InferOutput<typeof network>;
 export function parseModel(output: string): ComposeModel {
   const toError = (problem: string): NetError =>
     new NetError("invalid", { tried: "parse the output of `compose config`", reason: problem });
-  let value: unknown;
+  let documents: ReturnType<typeof parseForeignYaml>;
   try {
     // Compose 1 writes YAML 1.1, with an alias for every repeated value.
-    value = parse(output, { version: "1.1", maxAliasCount: 10_000, stringKeys: true, logLevel: "error" });
-  } catch {
-    throw toError("invalid YAML");
+    documents = parseForeignYaml(output, { version: "1.1", stringKeys: true });
+  } catch (error) {
+    if (!(error instanceof DocumentError)) throw error;
+    // Only the part after a colon can quote the output.
+    throw toError(`invalid YAML: ${error.reason.split(":")[0]}`);
   }
-  return validate(model, value, toError);
+  const [document] = documents;
+  if (documents.length > 1 || !document?.isValid) throw toError("invalid YAML");
+  return validate(model, document.value, toError);
 }
 
 /** Returns the keys of a service's networks. */

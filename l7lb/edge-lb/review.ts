@@ -36,7 +36,7 @@ export function reviewDefinition(
     report("rejected", error.at, error.problem);
   }
   // These remarks also accompany errors, because a misspelled field often explains an error.
-  reviewFields(value, "", "", report);
+  reviewFields(value, "", "", report, { count: 0 });
   const errors = selectRemarks(remarks, "rejected").slice(0, MAX_REMARKS);
   return {
     ...(errors.length === 0 && document && { document }),
@@ -46,19 +46,23 @@ export function reviewDefinition(
   };
 }
 
+const childrenByPrefix = new Map<string, ReadonlyMap<string, string>>();
+
 /** `prefix` is the object's path in the notation of POOL_FIELDS, and `at` is its path with indexes. */
-function reviewFields(value: unknown, prefix: string, at: string, report: Report): void {
+function reviewFields(value: unknown, prefix: string, at: string, report: Report, unknown: { count: number }): void {
   if (!isObject(value)) return;
-  const children = listChildren(prefix);
+  const children = childrenByPrefix.getOrInsertComputed(prefix, listChildren);
   for (const [key, field] of Object.entries(value)) {
-    const path = `${at}${key.slice(0, MAX_KEY_SHOWN).replace(/\p{Cc}/gu, "?")}`;
     const kind = children.get(key);
+    // Suggestions are slow, and further warnings would not be shown.
+    if (kind === undefined && ++unknown.count > MAX_REMARKS) continue;
+    const path = `${at}${key.slice(0, MAX_KEY_SHOWN).replace(/\p{Cc}/gu, "?")}`;
     if (kind === undefined) report("warning", path, "is not a known field and is ignored", suggestField(key, children));
-    else if (kind === ".") reviewFields(field, `${prefix}${key}.`, `${path}.`, report);
+    else if (kind === ".") reviewFields(field, `${prefix}${key}.`, `${path}.`, report, unknown);
     else if (kind === "") reviewValue(field, `${prefix}${key}`, path, report);
     else if (Array.isArray(field))
       for (const [index, item] of field.entries())
-        reviewFields(item, `${prefix}${key}[].`, `${path}[${index}].`, report);
+        reviewFields(item, `${prefix}${key}[].`, `${path}[${index}].`, report, unknown);
   }
 }
 

@@ -1,6 +1,6 @@
 import { NetError, tryOr } from "../error.ts";
 import { DocumentError, decodeText, formatTextPosition, positionAt, type TextPosition } from "./encoding.ts";
-import { findExcessiveNesting, NESTING_PROBLEM } from "./limits.ts";
+import { DOCUMENT_LIMITS, DUPLICATE_KEY, findJsonExcess, type Limits, MAX_NESTING } from "./limits.ts";
 import type { YamlText } from "./yaml-text.ts";
 
 const loadJson = () => require("./json-text.ts") as typeof import("./json-text.ts");
@@ -9,6 +9,10 @@ const loadYaml = () => require("./yaml-text.ts") as typeof import("./yaml-text.t
 const QUOTE = 0x22;
 const COLON = 0x3a;
 const BACKSLASH = 0x5c;
+const MAX_DUPLICATES_SHOWN = 20;
+const MAX_KEY_SHOWN = 60;
+/** Enough of a line to recognize its format. */
+const LINE_SAMPLE_LENGTH = 200;
 
 export type Syntax = "json" | "yaml";
 
@@ -20,20 +24,21 @@ export interface Document {
 }
 
 /**
- * Returns a warning, with file and position, for each duplicate key in a JSON file. The last value wins, so that a
- * careless edit does not invalidate a file that is in use. In YAML, duplicate keys are a parse error.
+ * Returns a warning, with file and position, for the first duplicate keys in a JSON file. The last value wins, so that
+ * a careless edit does not invalidate a file that is in use. In YAML, duplicate keys are a parse error.
  */
 export function findDuplicateKeys(content: Uint8Array | string, path: string): string[] {
   if (syntaxForPath(path) === "yaml") return [];
   const text = typeof content === "string" ? content : decodeText(content);
   const json = tryJson(text);
   if (json === undefined || !hasDuplicateKey(text, json.value)) return [];
-  return loadJson()
-    .findDuplicateKeyOffsets(text)
-    .map(({ name, offset, first }) => {
-      const [duplicate, original] = [positionAt(text, offset), positionAt(text, first)];
-      return `${path}, ${formatTextPosition(duplicate)}: ${JSON.stringify(name)} is already defined on line ${original.line}; the last value is used`;
-    });
+  const duplicates = loadJson().findDuplicateKeyOffsets(text, MAX_DUPLICATES_SHOWN + 1);
+  return duplicates.map(({ name, offset, first }, index) => {
+    const place = `${path}, ${formatTextPosition(positionAt(text, offset))}`;
+    if (index === MAX_DUPLICATES_SHOWN) return `${place}: further duplicate keys are not listed`;
+    const key = JSON.stringify(name.slice(0, MAX_KEY_SHOWN));
+    return `${place}: ${key} is already defined on line ${positionAt(text, first).line}; the last value is used`;
+  });
 }
 
 /** Detects the syntax from the file extension, ignoring case. */
@@ -46,27 +51,28 @@ export function syntaxForPath(path: string): Syntax {
  * {@link DocumentError} with the position and cause.
  *
  * JSON.parse runs first because it needs a tenth of the time and a quarter of the memory of the position-aware parsers.
- * Those parsers are loaded only for YAML and for error reporting.
+ * Those parsers are loaded only for YAML and for error reporting. `limits` applies to JSON.
  */
-export function readDocument(content: Uint8Array | string, syntax: Syntax): Document {
+export function readDocument(content: Uint8Array | string, syntax: Syntax, limits = DOCUMENT_LIMITS): Document {
   const text = typeof content === "string" ? content : decodeText(content);
   rejectCodeFence(text);
   // The first character identifies most YAML, which avoids the cost of a failed JSON.parse.
-  const json = syntax === "json" || /^\s*[[{]/.test(text) ? tryJson(text) : undefined;
-  if (syntax === "json") {
-    if (json === undefined) throw wrongFormatError(text) ?? loadJson().jsonSyntaxError(text);
-    return { value: json.value, positionOf: (key) => positionAt(text, loadJson().jsonOffset(text, splitKeyPath(key))) };
+  const json = syntax === "json" || /^\s*[[{]/.test(text) ? tryJson(text, limits) : undefined;
+  if (json === undefined) {
+    if (syntax === "json") throw wrongFormatError(text) ?? loadJson().jsonSyntaxError(text);
+    const { value, positionOf } = readYaml(text, loadYaml().parseYamlText, startsLikeJson(text));
+    return { value, positionOf: (key) => positionOf(splitKeyPath(key)) };
   }
-  if (json !== undefined && !hasDuplicateKey(text, json.value)) {
-    let parsedYaml: YamlText | undefined;
-    const keyPosition = (key: string): TextPosition => {
-      parsedYaml ??= loadYaml().parseYamlText(text);
-      return parsedYaml.positionOf(splitKeyPath(key));
-    };
-    return { value: json.value, positionOf: keyPosition };
+  if (syntax === "yaml" && hasDuplicateKey(text, json.value)) {
+    const [duplicate] = loadJson().findDuplicateKeyOffsets(text, 1);
+    throw new DocumentError(DUPLICATE_KEY, positionAt(text, duplicate?.offset ?? 0));
   }
-  const { value, positionOf: keyPosition } = readYaml(text, loadYaml().parseYamlText);
-  return { value, positionOf: (key) => keyPosition(splitKeyPath(key)) };
+  let locate: ((path: readonly string[]) => TextPosition) | undefined;
+  const positionOf = (key: string): TextPosition => {
+    locate ??= loadJson().createJsonLocator(text);
+    return locate(splitKeyPath(key));
+  };
+  return { value: json.value, positionOf };
 }
 
 export type StreamDocument = YamlText;
@@ -78,7 +84,7 @@ export type StreamDocument = YamlText;
 export function readDocuments(content: Uint8Array | string): StreamDocument[] {
   const text = typeof content === "string" ? content : decodeText(content);
   rejectCodeFence(text);
-  return readYaml(text, loadYaml().parseYamlStream);
+  return readYaml(text, loadYaml().parseYamlStream, startsLikeJson(text) && tryJson(text) === undefined);
 }
 
 function rejectCodeFence(text: string): void {
@@ -89,41 +95,55 @@ function rejectCodeFence(text: string): void {
 }
 
 /** Returns the value in the file at `path`. Throws a NetError `invalid` with the line and cause of a syntax error. */
-export function parseFileContent(content: Uint8Array | string, path: string, syntax = syntaxForPath(path)): unknown {
+export function parseFileContent(
+  content: Uint8Array | string,
+  path: string,
+  syntax = syntaxForPath(path),
+  limits = DOCUMENT_LIMITS,
+): unknown {
   try {
-    return readDocument(content, syntax).value;
+    return readDocument(content, syntax, limits).value;
   } catch (cause) {
     if (!(cause instanceof DocumentError)) throw cause;
     throw new NetError("invalid", { tried: `read ${path}`, reason: cause.message, cause });
   }
 }
 
+function startsLikeJson(text: string): boolean {
+  return /^\s*(?:[[{]\s*["/{]|\/[/*])/.test(text);
+}
+
 /**
- * Parses YAML, but reports JSON errors if the text starts like JSON. In that case JavaScript comments are also
- * rejected, because YAML would read them as strings.
+ * Parses YAML, but reports JSON errors if the text starts like JSON and is not valid JSON. In that case JavaScript
+ * comments are also rejected, because YAML would read them as strings.
  */
-function readYaml<T>(text: string, parse: (text: string) => T): T {
-  const looksLikeJson = /^\s*(?:[[{]\s*["/{]|\/[/*])/.test(text) && tryJson(text) === undefined;
-  const withoutStrings = looksLikeJson ? text.replace(/"(?:[^"\\]|\\.)*"/g, '""') : "";
+function readYaml<T>(text: string, parse: (text: string) => T, isBrokenJson: boolean): T {
+  if (!isBrokenJson) return parse(text);
+  const truncation = loadJson().jsonTruncationError(text);
+  if (truncation !== undefined) throw truncation;
+  // The closing quote is optional, so that an unterminated string is not searched again from each quote in it.
+  const withoutStrings = text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"?/g, '""');
   if (/(?:^|[\s,[{])\/[/*]/.test(withoutStrings)) throw loadJson().jsonSyntaxError(text);
   try {
     return parse(text);
-  } catch (error) {
-    // The parser overflows the stack before its result can be checked.
-    if (error instanceof RangeError) throw new DocumentError(NESTING_PROBLEM, positionAt(text, 0));
-    throw looksLikeJson ? loadJson().jsonSyntaxError(text) : error;
+  } catch {
+    throw loadJson().jsonSyntaxError(text);
   }
 }
 
-/** Returns undefined for a syntax error. Throws a {@link DocumentError} if the values are nested too deeply. */
-function tryJson(text: string): { readonly value: unknown } | undefined {
-  const offset = findExcessiveNesting(text);
-  if (offset !== undefined) throw new DocumentError(NESTING_PROBLEM, positionAt(text, offset));
+/** Returns undefined for a syntax error. Throws a {@link DocumentError} if the text exceeds a limit. */
+function tryJson(text: string, limits?: Limits): { readonly value: unknown } | undefined {
+  const excess = findJsonExcess(text, limits);
+  if (excess !== undefined) throw new DocumentError(excess.reason, positionAt(text, excess.offset));
   return tryOr(() => ({ value: JSON.parse(text) }), undefined);
 }
 
 function splitKeyPath(key: string): string[] {
-  return key.match(/[^.[\]]+/g) ?? [];
+  return key
+    .matchAll(/[^.[\]]+/g)
+    .take(MAX_NESTING)
+    .map(([name]) => name)
+    .toArray();
 }
 
 /**
@@ -164,9 +184,8 @@ const OTHER_FORMATS: readonly (readonly [first: RegExp, reason: string])[] = [
 ];
 
 function wrongFormatError(text: string): DocumentError | undefined {
-  const lines = text.split("\n").map((line) => line.trim());
-  const index = lines.findIndex((line) => line !== "" && !line.startsWith("#"));
-  const first = lines[index] ?? "";
-  const reason = OTHER_FORMATS.find(([pattern]) => pattern.test(first))?.[1];
-  return reason === undefined ? undefined : new DocumentError(reason, { line: Math.max(0, index) + 1, column: 1 });
+  const start = text.search(/^[ \t]*[^ \t\r\n#]/m);
+  const [first = ""] = start < 0 ? [] : text.slice(start).trimStart().slice(0, LINE_SAMPLE_LENGTH).split("\n");
+  const reason = OTHER_FORMATS.find(([pattern]) => pattern.test(first.trimEnd()))?.[1];
+  return reason === undefined ? undefined : new DocumentError(reason, positionAt(text, start));
 }

@@ -25,8 +25,28 @@ export function formatTextPosition({ line, column }: TextPosition): string {
 }
 
 export function positionAt(text: string, offset: number): TextPosition {
-  const before = text.slice(0, Math.max(0, offset));
-  return { line: before.split("\n").length, column: before.length - before.lastIndexOf("\n") };
+  const end = Math.min(Math.max(0, offset), text.length);
+  let [line, start] = [1, 0];
+  for (let at = text.indexOf("\n"); at >= 0 && at < end; at = text.indexOf("\n", at + 1)) {
+    line++;
+    start = at + 1;
+  }
+  return { line, column: end - start + 1 };
+}
+
+/** Like {@link positionAt}, for many offsets in one text. */
+export function indexPositions(text: string): (offset: number) => TextPosition {
+  const starts = [0];
+  for (let at = text.indexOf("\n"); at >= 0; at = text.indexOf("\n", at + 1)) starts.push(at + 1);
+  return (offset) => {
+    let [line, end] = [1, starts.length];
+    while (line < end) {
+      const middle = (line + end) >> 1;
+      if ((starts[middle] ?? 0) <= offset) line = middle + 1;
+      else end = middle;
+    }
+    return { line, column: offset - (starts[line - 1] ?? 0) + 1 };
+  };
 }
 
 /** Unicode spaces and invisible characters that often appear in text copied from web pages. */

@@ -1,5 +1,6 @@
 import { type Ip, type Prefix, tryParseIp, tryParsePrefix } from "../address.ts";
 import { messageOf, NetError } from "../error.ts";
+import { DOCUMENT_LIMITS, findJsonExcess } from "./limits.ts";
 import { isObject } from "./object.ts";
 import type { Parser } from "./shape.ts";
 
@@ -18,13 +19,15 @@ export interface ConfigObject {
 }
 
 /** Bounds recursion. Real configurations are about eight levels deep. */
-const DEPTH_LIMIT = 32;
+const LIMITS = { ...DOCUMENT_LIMITS, depth: 32 };
 /** Maximum characters of an invalid value to quote in an error. */
 const MAX_QUOTED_LENGTH = 100;
 
 /** Parses a JSON object. Throws `invalid` on failure, using `what` to identify the input. */
 export function decodeObject(text: string, what: string): Readonly<Record<string, unknown>> {
   const invalid = (reason: string): NetError => new NetError("invalid", { tried: `decode ${what}`, reason });
+  const excess = findJsonExcess(text, LIMITS);
+  if (excess !== undefined) throw invalid(excess.reason);
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -32,7 +35,6 @@ export function decodeObject(text: string, what: string): Readonly<Record<string
     throw invalid(messageOf(error));
   }
   if (!isObject(value)) throw invalid(`${quoteValue(value)} is not an object`);
-  if (exceedsDepth(value, DEPTH_LIMIT)) throw invalid(`the JSON is nested deeper than ${DEPTH_LIMIT} levels`);
   return value;
 }
 
@@ -174,9 +176,4 @@ export function unexpectedValueError(value: unknown, at: string, expected: strin
 function quoteValue(value: unknown): string {
   const text = JSON.stringify(value) ?? "undefined";
   return text.length <= MAX_QUOTED_LENGTH ? text : `${text.slice(0, MAX_QUOTED_LENGTH)}…`;
-}
-
-function exceedsDepth(value: unknown, levels: number): boolean {
-  if (typeof value !== "object" || value === null) return false;
-  return levels === 0 || Object.values(value).some((element) => exceedsDepth(element, levels - 1));
 }

@@ -117,8 +117,9 @@ export function textSet(item: Parser<string>, max: number): Parser<readonly stri
 /** Accepts a string-to-string map and sorts its keys. */
 export function textRecord(item: Parser<string>, max: number): Parser<Readonly<Record<string, string>>> {
   return (value, at) => {
-    const names = Object.keys(plainObject(value, at)).sort();
+    const names = Object.keys(plainObject(value, at));
     if (names.length > max) throw new ShapeError(at, `has more than ${max} entries`);
+    names.sort();
     return Object.fromEntries(names.map((name) => [item(name, at), item(readField(value, name), `${at}.${name}`)]));
   };
 }

@@ -1,23 +1,33 @@
 import {
+  Composer,
+  type CST,
   type Document,
+  type DocumentOptions,
   isAlias,
   isMap,
   isNode,
   isSeq,
   LineCounter,
   type Node,
-  parseAllDocuments,
-  parseDocument,
+  type ParseOptions,
+  type SchemaOptions,
   visit,
+  type YAMLError,
 } from "yaml";
+import { messageOf } from "../error.ts";
 import { DocumentError, formatCodePoint, INVISIBLE, type TextPosition } from "./encoding.ts";
-import { NESTING_PROBLEM } from "./limits.ts";
+import { describeNesting } from "./limits.ts";
 import { findYamlProblem } from "./yaml-limits.ts";
+import { readYamlTokens } from "./yaml-tokens.ts";
 
 type Content = Document.Parsed;
+type Options = ParseOptions & DocumentOptions & SchemaOptions;
 
-/** {@link findYamlProblem} checks the keys and the aliases. */
-const OPTIONS = { version: "1.2", uniqueKeys: false } as const;
+export const MAX_YAML_CHARACTERS = 4 * 1024 * 1024;
+/** The library's messages quote the input, which can be a whole file. */
+const MAX_MESSAGE_LENGTH = 200;
+/** How much of the text after the first tab shows whether tabs are used for indentation. */
+const TAB_SAMPLE_LENGTH = 16_384;
 
 /** A parsed YAML 1.2 document with source positions. */
 export interface YamlText {
@@ -26,46 +36,89 @@ export interface YamlText {
 }
 
 /** Throws a {@link DocumentError} if the text is invalid. */
-export function parseYamlText(text: string): YamlText {
-  const lines = new LineCounter();
-  const content = parseDocument(text, { lineCounter: lines, ...OPTIONS, merge: false });
-  const [error] = content.errors;
-  if (error !== undefined) return parseYamlText(repairOrThrow(text, error, lines));
+export function parseYamlText(original: string): YamlText {
+  const [text, lines] = [prepareText(original), new LineCounter()];
+  const [content, second] = composeDocuments(text, lines, { merge: false });
+  if (content === undefined) throw new Error("the YAML composer returned no document");
+  rejectError(text, content.errors[0], lines);
+  if (second !== undefined)
+    throw new DocumentError(
+      "a second document begins here: move it to a separate file",
+      positionAt(lines, second.range[0]),
+    );
   return toYamlText(content, lines, 0);
 }
 
 /** Returns true if {@link parseYamlText} accepts the text only after converting its tab indentation. */
 export function hasConvertedTabs(text: string): boolean {
-  if (!/^\t/m.test(text) || expandTabIndentation(text) === undefined) return false;
-  return parseDocument(text, OPTIONS).errors[0]?.code === "TAB_AS_INDENT";
+  if (prepareText(text) === text) return false;
+  const sample = text.slice(0, text.search(/^\t/m) + TAB_SAMPLE_LENGTH);
+  const [content] = composeDocuments(sample, new LineCounter(), {});
+  return content?.errors[0]?.code === "TAB_AS_INDENT";
 }
 
 /**
  * Parses a stream of documents and omits the empty ones. Numbers and Booleans stay text, exactly as written, so that
  * `1.10` does not become `1.1`. Throws a {@link DocumentError} if the text is invalid.
  */
-export function parseYamlStream(text: string): YamlText[] {
-  const lines = new LineCounter();
-  const stream = parseAllDocuments(text, { lineCounter: lines, ...OPTIONS, merge: true, logLevel: "error" });
-  const parts = "empty" in stream ? [stream] : stream;
-  // An unknown tag is only a warning in YAML, and turns `!web` into an empty value.
-  const [error] = parts.flatMap(({ errors, warnings }) => [...errors, ...warnings]);
-  if (error !== undefined) return parseYamlStream(repairOrThrow(text, error, lines));
-  return stream.flatMap((content) => {
+export function parseYamlStream(original: string): YamlText[] {
+  const [text, lines] = [prepareText(original), new LineCounter()];
+  const documents: YamlText[] = [];
+  const aliased = { values: 0 };
+  for (const content of composeDocuments(text, lines, { merge: true })) {
+    // An unknown tag is only a warning in YAML, and turns `!web` into an empty value.
+    rejectError(text, content.errors[0] ?? content.warnings[0], lines);
     visit(content, {
       Scalar(key, node) {
         const isNull = node.value === null && key !== "key";
         if (!isNull && typeof node.value !== "string" && typeof node.value !== "symbol") node.value = node.source;
       },
     });
-    const parsed = toYamlText(content, lines, content.contents?.range[0] ?? 0);
-    return parsed.value === null ? [] : parsed;
-  });
+    const parsed = toYamlText(content, lines, content.contents?.range[0] ?? 0, aliased);
+    if (parsed.value !== null) documents.push(parsed);
+  }
+  return documents;
 }
 
-function toYamlText(content: Content, lines: LineCounter, start: number): YamlText {
-  const problem = findYamlProblem(content.contents);
-  if (problem !== undefined) throw new DocumentError(problem.message, positionAt(lines, problem.offset));
+/**
+ * Parses YAML that another program has written or accepted, in that program's dialect. `isValid` is false if the
+ * library has recovered from an error. Throws a {@link DocumentError} if the text exceeds a limit.
+ */
+export function parseForeignYaml(text: string, options: Options): { value: unknown; isValid: boolean }[] {
+  const lines = new LineCounter();
+  const aliased = { values: 0 };
+  return Array.from(composeDocuments(text, lines, options), (content) => ({
+    value: toYamlText(content, lines, 0, aliased).value,
+    isValid: content.errors.length === 0,
+  }));
+}
+
+/** Yields at least one document. Only the first error and the first warning of the text are sure to be recorded. */
+function composeDocuments(text: string, lines: LineCounter, options: Options): Generator<Content> {
+  // `findYamlProblem` checks the keys.
+  const composer = new Composer({ version: "1.2", uniqueKeys: false, logLevel: "error", ...options });
+  // The library has no option to stop at an error, and creates an Error with a stack trace for each one.
+  const record: (...problem: unknown[]) => void = composer["onError"];
+  const recorded = new Set<boolean>();
+  composer["onError"] = (source: unknown, code: string, message: string, isWarning = false): void => {
+    if (!recorded.has(isWarning)) record(source, code, message, isWarning);
+    recorded.add(isWarning);
+  };
+  return composer.compose(stopAtError(readYamlTokens(text, lines)), true, text.length);
+}
+
+function* stopAtError(tokens: Iterable<CST.Token>): Generator<CST.Token> {
+  for (const token of tokens) {
+    yield token;
+    if (token.type === "error") return;
+  }
+}
+
+function toYamlText(content: Content, lines: LineCounter, start: number, aliased = { values: 0 }): YamlText {
+  const before = aliased.values;
+  const problem = findYamlProblem(content.contents, aliased);
+  if (problem !== undefined) throw new DocumentError(problem.reason, positionAt(lines, problem.offset));
+  if (aliased.values > before) bindAliases(content);
   return {
     value: toPlainValue(content, positionAt(lines, start)),
     positionOf: (path) => positionAt(lines, offsetOf(content, path, start)),
@@ -77,10 +130,8 @@ function positionAt(lines: LineCounter, offset: number): TextPosition {
   return { line: Math.max(1, line), column: Math.max(1, col) };
 }
 
-/** Returns the text without the error if its meaning is unambiguous. Otherwise, throws a {@link DocumentError}. */
-function repairOrThrow(text: string, error: Content["errors"][number], lines: LineCounter): string {
-  const spaced = error.code === "TAB_AS_INDENT" ? expandTabIndentation(text) : undefined;
-  if (spaced !== undefined && spaced !== text) return spaced;
+function rejectError(text: string, error: YAMLError | undefined, lines: LineCounter): void {
+  if (error === undefined) return;
   const invisible = INVISIBLE.exec(text);
   if (invisible !== null)
     throw new DocumentError(
@@ -91,18 +142,19 @@ function repairOrThrow(text: string, error: Content["errors"][number], lines: Li
 }
 
 /**
- * Converts tab indentation, which YAML forbids, to spaces. Returns undefined if the indentation mixes tabs and spaces
- * so that the meaning depends on the tab width.
+ * Checks the size, and converts tab indentation, which YAML forbids, to spaces. Leaves the tabs if the indentation mixes
+ * tabs and spaces, so that the meaning depends on the tab width.
  */
-function expandTabIndentation(text: string): string | undefined {
-  if (/^ +\S/m.test(text) || /^\t* +\t/m.test(text)) return undefined;
+function prepareText(text: string): string {
+  if (text.length > MAX_YAML_CHARACTERS)
+    throw new DocumentError(`a YAML file can have at most ${MAX_YAML_CHARACTERS} characters`, { line: 1, column: 1 });
+  if (!text.includes("\t") || /^ +\S/m.test(text) || /^\t* +\t/m.test(text)) return text;
   return text.replace(/^\t+/gm, (tabs) => "  ".repeat(tabs.length));
 }
 
 function describeYamlError(code: string, message: string): string {
   if (code === "TAB_AS_INDENT") return "indentation mixes tabs and spaces: use only spaces";
-  if (code === "RESOURCE_EXHAUSTION") return NESTING_PROBLEM;
-  if (code === "MULTIPLE_DOCS") return "a second document begins here: move it to a separate file";
+  if (code === "RESOURCE_EXHAUSTION") return describeNesting();
   if (code === "TAG_RESOLVE_FAILED") return `${message}: YAML reads a word that starts with "!" as a tag`;
   return message;
 }
@@ -123,11 +175,10 @@ function bindAliases(content: Content): void {
 }
 
 function toPlainValue(content: Content, start: TextPosition): unknown {
-  bindAliases(content);
   try {
     return content.toJS({ maxAliasCount: -1 });
   } catch (cause) {
-    throw new DocumentError(cause instanceof Error ? cause.message : String(cause), start);
+    throw new DocumentError(firstLine(messageOf(cause)), start);
   }
 }
 
@@ -156,5 +207,5 @@ function childOf(node: unknown, name: string): { offset: number; value: unknown 
 }
 
 function firstLine(message: string): string {
-  return message.split("\n")[0]?.replace(/ at line \d+, column \d+:?$/, "") ?? message;
+  return message.slice(0, MAX_MESSAGE_LENGTH).split("\n")[0] ?? "";
 }

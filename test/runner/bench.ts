@@ -26,6 +26,7 @@ import { NOMAD_CHECK } from "../bench/nomad.ts";
 import { PAGE as NETWORK_PAGE } from "../bench/page.ts";
 import { PEERS_PROGRAMMED } from "../bench/peers.ts";
 import { POLICY } from "../bench/policy.ts";
+import { REFUSALS } from "../bench/refusals.ts";
 import { formatMeasurement, HEAD, writeResults } from "../bench/report.ts";
 import { SHORT_NAMES, SHORT_NAMES_NEWER } from "../bench/short-names.ts";
 import { SHORTCUT } from "../bench/shortcut.ts";
@@ -54,6 +55,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   BURST,
   LABELS,
   LEASES,
+  REFUSALS,
   PEERS_PROGRAMMED,
   TUNNEL,
   NEW_CONNECTIONS,

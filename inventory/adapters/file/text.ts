@@ -1,9 +1,9 @@
-import { readDocument } from "../../../lib/formats/document.ts";
+import { type Document, readDocument } from "../../../lib/formats/document.ts";
 import { DocumentError } from "../../../lib/formats/encoding.ts";
 import { ShapeError } from "../../../lib/formats/shape.ts";
 import type { Task } from "../../task.ts";
 import type { LocalAgent } from "../agent.ts";
-import { parseTaskDefinitions } from "./definition.ts";
+import { parseTaskDefinitions, type RefusedTask } from "./definition.ts";
 
 /** An error in a task file. */
 export interface FileProblem {
@@ -28,20 +28,31 @@ export type FileContent =
 export function readDefinitions(bytes: Uint8Array, stem: string, agent: LocalAgent): FileContent {
   try {
     const document = readDocument(bytes, "yaml");
-    const toFileProblem = ({ at, problem }: ShapeError): FileProblem => ({
-      ...document.positionOf(at),
-      key: at,
-      reason: problem,
-    });
     try {
       const { tasks, refused } = parseTaskDefinitions(document.value, stem, agent);
-      return { tasks, refused: refused.map(({ error, id, name }) => ({ ...toFileProblem(error), id, name })) };
+      return { tasks, refused: refused.map((task) => toTaskProblem(task, document)) };
     } catch (cause) {
       if (!(cause instanceof ShapeError)) throw cause;
-      return { problem: toFileProblem(cause) };
+      return { problem: { ...document.positionOf(cause.at), key: cause.at, reason: cause.problem } };
     }
   } catch (cause) {
     if (!(cause instanceof DocumentError)) throw cause;
     return { problem: { ...cause.position, key: "", reason: cause.reason } };
   }
+}
+
+/** Looks the position up on demand, because only a few of a file's invalid tasks are reported. */
+function toTaskProblem({ error, id, name }: RefusedTask, document: Document): TaskProblem {
+  return {
+    get line() {
+      return document.positionOf(error.at).line;
+    },
+    get column() {
+      return document.positionOf(error.at).column;
+    },
+    key: error.at,
+    reason: error.problem,
+    id,
+    name,
+  };
 }

@@ -4,6 +4,7 @@ import { readWhole } from "../../../lib/clients/stream.ts";
 import { messageOf, NetError } from "../../../lib/error.ts";
 import { parseFileContent, syntaxForPath } from "../../../lib/formats/document.ts";
 import { decodeText } from "../../../lib/formats/encoding.ts";
+import { EXPORT_LIMITS } from "../../../lib/formats/limits.ts";
 import { formatList } from "../../../lib/log.ts";
 import { readTextFile } from "../../../lib/storage/text-file.ts";
 import { type FoundDefinition, findDefinitions } from "../../check/definitions.ts";
@@ -83,9 +84,12 @@ function readFile(path: string, mayBeUnrelated: boolean): Inputs {
 
 function parseInput(bytes: Uint8Array, source: string, mayBeUnrelated: boolean): Inputs {
   // Without a known extension, use the YAML reader, which also accepts JSON.
-  const document = parseFileContent(bytes, source, EXTENSION.test(source) ? syntaxForPath(source) : "yaml");
-  // Throws if a YAML alias makes a value contain itself.
-  JSON.stringify(document);
+  const document = parseFileContent(
+    bytes,
+    source,
+    EXTENSION.test(source) ? syntaxForPath(source) : "yaml",
+    EXPORT_LIMITS,
+  );
   const { definitions, unrecognized } = findDefinitions(document, source);
   if (unrecognized.length === 0) return { definitions, errors: [], ignored: [] };
   const isRelated = definitions.length > 0 || RELATED.test(decodeText(bytes));

@@ -260,7 +260,7 @@ describe("the Docker drivers on their socket", () => {
       ["NetworkDriver.Join", "", "the request has no body"],
       ["NetworkDriver.Join", "{", "cannot decode"],
       ["NetworkDriver.Join", "[]", "not an object"],
-      ["NetworkDriver.Join", `${'{"a":'.repeat(99)}1${"}".repeat(99)}`, "nested deeper"],
+      ["NetworkDriver.Join", `${'{"a":'.repeat(99)}1${"}".repeat(99)}`, "nested at most 32 levels deep"],
       ["NetworkDriver.Join", { NetworkID: NETWORK }, "EndpointID: the key is missing"],
       ["NetworkDriver.Join", { NetworkID: NETWORK, EndpointID: "../../etc/passwd" }, "64 hexadecimal digits"],
       ["NetworkDriver.Join", { NetworkID: 7, EndpointID: ENDPOINT }, "a string"],
