@@ -50,7 +50,8 @@ function editJson(text: string, edits: readonly [string, unknown][]): string {
 }
 
 function editYaml(text: string, edits: readonly [string, unknown][]): string {
-  const document = parseDocument(text.replaceAll("\r\n", "\n"));
+  // The reader has checked the keys, which takes this parser quadratic time.
+  const document = parseDocument(text.replaceAll("\r\n", "\n"), { uniqueKeys: false });
   const map = isMap(document.contents) ? document.contents : undefined;
   if (map === undefined) document.contents = null;
   else if (map.items.length === 0) map.flow = false;

@@ -17,13 +17,12 @@ import {
 import { messageOf } from "../error.ts";
 import { DocumentError, formatCodePoint, INVISIBLE, type TextPosition } from "./encoding.ts";
 import { describeNesting } from "./limits.ts";
-import { findYamlProblem } from "./yaml-limits.ts";
-import { readYamlTokens } from "./yaml-tokens.ts";
+import { findYamlProblem, readYamlTokens } from "./yaml-limits.ts";
 
 type Content = Document.Parsed;
 type Options = ParseOptions & DocumentOptions & SchemaOptions;
 
-export const MAX_YAML_CHARACTERS = 4 * 1024 * 1024;
+const MAX_YAML_CHARACTERS = 4 * 1024 * 1024;
 /** The library's messages quote the input, which can be a whole file. */
 const MAX_MESSAGE_LENGTH = 200;
 /** How much of the text after the first tab shows whether tabs are used for indentation. */
@@ -142,8 +141,8 @@ function rejectError(text: string, error: YAMLError | undefined, lines: LineCoun
 }
 
 /**
- * Checks the size, and converts tab indentation, which YAML forbids, to spaces. Leaves the tabs if the indentation mixes
- * tabs and spaces, so that the meaning depends on the tab width.
+ * Checks the size, and converts tab indentation, which YAML forbids, to spaces. Leaves the tabs if the indentation
+ * mixes tabs and spaces, so that the meaning depends on the tab width.
  */
 function prepareText(text: string): string {
   if (text.length > MAX_YAML_CHARACTERS)
