@@ -22,8 +22,9 @@ describe("release artifacts", function () {
   before(async () => {
     directory = mkdtempSync(join(tmpdir(), "artifacts-"));
     // lintian rejects uncompressed packages, and treats revision 1 as a first upload to Debian.
-    const options = ["--arch", process.arch, "--kind", "deb,rpm", "--revision", "2", "--level", "1", "--to", directory];
-    await Bun.$`${process.execPath} packaging/packages.ts ${options}`.cwd(TREE).quiet();
+    const options = ["--arch", process.arch, "--revision", "2", "--to", directory];
+    await Bun.$`${process.execPath} packaging/packages.ts ${options} --kind deb --level 1`.cwd(TREE).quiet();
+    await Bun.$`${process.execPath} packaging/packages.ts ${options} --kind rpm --plain`.cwd(TREE).quiet();
   });
   after(() => rmSync(directory, { recursive: true }));
 
