@@ -22,7 +22,7 @@ const KEYWORDS: Readonly<Record<string, string>> = {
   gossip: "sim/",
   integration: "fresh/ scale/ clock combination connectivity manual",
   inventory: "conformance nomad podman-labels lost-tasks docker-source",
-  ipam: "dhcp static-addresses",
+  ipam: "dhcp static-addresses lost-state",
   isolation: "closed",
   kernel: "address anchor bpf conntrack diag fake linux listener netlink netns nft nftables table timed watch",
   l4lb: "ipvs/ vip vips bindings port-exhaustion",
