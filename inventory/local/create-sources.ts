@@ -27,11 +27,24 @@ const SOURCES: readonly ((options: FactoryOptions) => Source | undefined)[] = [
     config.task_dir === ""
       ? undefined
       : new FileSource({ directory: config.task_dir, agent, bootId, files, watch: watchDirectory, clock, random }),
-  ({ config, agent, overlays, findLocalPorts, foreignProjects, clock, random, hasMasterStream, nomad, reported }) =>
+  ({
+    config,
+    agent,
+    files,
+    overlays,
+    findLocalPorts,
+    foreignProjects,
+    clock,
+    random,
+    hasMasterStream,
+    nomad,
+    reported,
+  }) =>
     config.docker_tasks === "on"
       ? new DockerSource({
           engine: createDockerEngine(config.docker_socket, DOCKER_TIMEOUT_MS, reported),
           isInstalled: createDockerDetector(config.docker_socket),
+          files,
           agent,
           overlays,
           findLocalPorts,

@@ -321,6 +321,25 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
     expect(await node.machine.must(["iptables", "-S", "FORWARD"])).to.include("-P FORWARD DROP");
   });
 
+  it("withdraws the task of a container that exits while Docker is down", async () => {
+    const listTasks = async (): Promise<string[]> => {
+      const page = await node.machine.must(["curl", "--silent", "http://127.0.0.1:62080/v1/tasks"]);
+      return JSON.parse(page).tasks.map(({ name }: { name: string }) => name);
+    };
+    for (const name of ["dies", "stays"])
+      await node.run(name, "--network", "dcos", "--stop-timeout=0", "--label", `dcos.task=${name}`);
+    await node.until("both tasks are listed", async () => (await listTasks()).length === 2);
+    const pid = await node.docker("inspect", "--format={{.State.Pid}}", "dies");
+    await node.killEngine();
+    try {
+      await node.machine.must(["kill", "-KILL", pid.trim()]);
+      await node.until("one task has ended", async () => (await listTasks()).length < 2);
+      expect(await listTasks()).to.deep.equal(["stays"]);
+    } finally {
+      await node.startEngine();
+    }
+  });
+
   it("starts and removes many containers, eight at a time, without leaks", async () => {
     await node.machine.script(
       `seq ${byLevel(16, 40)} | xargs -P 8 -I N docker -H unix:///run/docker.sock run --rm --network dcos ${IMAGE} busybox true`,

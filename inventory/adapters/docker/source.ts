@@ -1,9 +1,11 @@
 import type { Cancel } from "../../../lib/clock.ts";
-import { messageOf, NetError } from "../../../lib/error.ts";
+import { messageOf, NetError, tryOr } from "../../../lib/error.ts";
 import { ShapeError } from "../../../lib/formats/shape.ts";
+import { parseProcessStat } from "../../../lib/host/process-stat.ts";
 import { type Controller, startController, startTimer } from "../../../lib/scheduling/controller.ts";
 import { REST_MS } from "../../../lib/scheduling/rest.ts";
 import type { Services } from "../../../lib/services.ts";
+import type { Files } from "../../../lib/storage/files.ts";
 import type { ContainerReport } from "../../container.ts";
 import { COMPOSE_SERVICE } from "../../identity.ts";
 import { keyOfTask, type Task } from "../../task.ts";
@@ -34,6 +36,8 @@ export interface DockerSourceOptions extends Pick<Services, "clock" | "random"> 
   readonly engine: DockerEngine;
   /** If this function returns false, the source reports no tasks and no problem. By default, Docker is required. */
   readonly isInstalled?: () => Promise<boolean>;
+  /** Reads /proc, to notice the containers that exit while Docker is down. */
+  readonly files?: Pick<Files, "read">;
   readonly agent: LocalAgent;
   readonly overlays: LocalOverlays;
   readonly findLocalPorts?: FindLocalPorts | undefined;
@@ -53,12 +57,14 @@ interface KnownContainer {
   readonly container: ContainerInspection;
   readonly task: Task | undefined;
   readonly report: ContainerReport | undefined;
+  /** The start time of the main process. Undefined if the process is not visible, as in another PID namespace. */
+  readonly processStart: string | undefined;
 }
 
 /**
  * Reports local Docker containers as tasks if they have dcos-net labels, and as containers if they use its networks.
- * Subscribes before listing so that no event is lost. Keeps the last known tasks while Docker is down, because
- * containers can outlive the daemon.
+ * Subscribes before listing so that no event is lost. While Docker is down, keeps each task until its process exits,
+ * because containers can outlive the daemon.
  */
 export class DockerSource implements Source {
   readonly name = "docker";
@@ -134,10 +140,21 @@ export class DockerSource implements Source {
 
   #handleFailure(error: unknown): void {
     this.#disconnect();
+    // A stopping daemon ends the event stream before it stops its containers. Every retry checks them again.
+    for (const [id, known] of this.#containers) if (this.#hasExited(known)) this.#update(id, undefined);
     const tried = "watch Docker containers";
     const remedy = "check that Docker is running; tasks keep their last known state";
     const unknown = () => new NetError("unavailable", { tried, reason: messageOf(error), remedy, cause: error });
     this.#problems.note("engine", error instanceof NetError ? error : unknown());
+  }
+
+  #hasExited({ container, processStart }: KnownContainer): boolean {
+    return processStart !== undefined && tryOr(() => this.#readProcessStart(container) !== processStart, false);
+  }
+
+  #readProcessStart({ State: { Pid } }: ContainerInspection): string | undefined {
+    const stat = Pid ? this.#options.files?.read(`/proc/${Pid}/stat`) : undefined;
+    return stat && parseProcessStat(new TextDecoder().decode(stat))?.start;
   }
 
   #disconnect(): void {
@@ -234,8 +251,11 @@ export class DockerSource implements Source {
       this.#forgetSignals(id);
     const task = this.#toTask(id, container);
     const report = container && this.#toReport(container, task);
-    if (container !== undefined && isRetained(container)) this.#containers.set(id, { container, task, report });
-    else this.#containers.delete(id);
+    if (container !== undefined && isRetained(container)) {
+      const isSameRun = before !== undefined && before.container.State.Pid === container.State.Pid;
+      const processStart = isSameRun ? before.processStart : tryOr(() => this.#readProcessStart(container), undefined);
+      this.#containers.set(id, { container, task, report, processStart });
+    } else this.#containers.delete(id);
     this.#listed = undefined;
 
     const delta = diffTasks(toTaskMap(before?.task), toTaskMap(task));
