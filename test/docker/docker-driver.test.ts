@@ -326,8 +326,9 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
       const page = await node.machine.must(["curl", "--silent", "http://127.0.0.1:62080/v1/tasks"]);
       return JSON.parse(page).tasks.map(({ name }: { name: string }) => name);
     };
-    for (const name of ["dies", "stays"])
-      await node.run(name, "--network", "dcos", "--stop-timeout=0", "--label", `dcos.task=${name}`);
+    await node.stopAgent();
+    await node.startAgent("env DCOS_NET_DOCKER_TASKS=on");
+    for (const name of ["dies", "stays"]) await node.run(name, "--stop-timeout=0", "--label", `dcos.task=${name}`);
     await node.until("both tasks are listed", async () => (await listTasks()).length === 2);
     const pid = await node.docker("inspect", "--format={{.State.Pid}}", "dies");
     await node.killEngine();
@@ -335,8 +336,16 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
       await node.machine.must(["kill", "-KILL", pid.trim()]);
       await node.until("one task has ended", async () => (await listTasks()).length < 2);
       expect(await listTasks()).to.deep.equal(["stays"]);
+
+      await node.startEngine();
+      await node.run("web", "--network", "dcos", "--stop-timeout=0", "--label", "dcos.task=web");
+      await node.until("the new task is listed", async () => (await listTasks()).includes("web"));
+      await node.stopEngine();
+      await node.until("the tasks have ended with Docker", async () => (await listTasks()).length === 0);
     } finally {
       await node.startEngine();
+      await node.stopAgent();
+      await node.startAgent();
     }
   });
 

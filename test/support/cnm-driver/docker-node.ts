@@ -116,8 +116,9 @@ export class DockerNode {
     this.#engine = undefined;
   }
 
-  async startAgent(): Promise<void> {
-    this.#agent = await this.machine.start(agentCommand("n1", "on", "", this.#options.hidden));
+  /** `prefix` is a command that runs the agent, such as `env NAME=VALUE`. */
+  async startAgent(prefix = ""): Promise<void> {
+    this.#agent = await this.machine.start(agentCommand("n1", "on", prefix, this.#options.hidden));
     await this.until("the plugin answers", async () => (await this.call("Plugin.Activate")).includes("IpamDriver"));
     await this.until("the overlay stands", async () => {
       return (await this.machine.run(["ip", "link", "show", "m-closed"])).code === 0;
