@@ -194,7 +194,8 @@ async function traceService(
       : (diagnoseSocketDataplane(context, origin, service) ?? findUnshared(parseIp(ip)) ?? findUnrelated(first.result));
   if (block !== undefined) return [block];
   const hop = await explainConnection(context, origin, connection, first);
-  if (!isClean(hop)) return [hop];
+  // The kernel limits the rate of ICMP errors, so only the repeated attempt may have received one.
+  if (!isClean(hop)) return [findUnrelated(hop.result ?? first.result) ?? hop];
   const loss = await traceEachBackend(context, origin, connection, probes, first.result === "connected");
   // A draining backend keeps its flows.
   const stale = await traceStaleFlows(context, { ...connection, servers: listServers(service.backends) });
