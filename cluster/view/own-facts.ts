@@ -34,9 +34,9 @@ export class OwnFacts {
   #tasks: TaskAuthority = { agents: [] };
   #problems: readonly NodeProblem[] = [];
   #fields: NodeFields;
-  #statuses: readonly StatusBody[] = [];
+  #statuses: readonly StatusBody[];
   /** Overlays that have a published status. */
-  #publishedOverlays: readonly string[] = [];
+  #publishedOverlays: readonly string[];
 
   constructor(facts: NodeFacts, info: NodeInfo, containers: ContainerCounter) {
     this.#facts = facts;
@@ -51,6 +51,9 @@ export class OwnFacts {
       // Peers would remove this node's tunnel if a restart withdrew the key, however briefly.
       encryption: previous?.encryption,
     };
+    // A node whose subnet is contested runs no pass, and its container counts must still follow its containers.
+    this.#statuses = facts.view.ownedBy(facts.id, "status").map(({ body: { docker: _, ...status } }) => status);
+    this.#publishedOverlays = this.#statuses.map(({ overlay }) => overlay);
     this.#publishNode();
   }
 

@@ -55,4 +55,21 @@ describe("the published result of an overlay pass", () => {
     facts.recordPass({ cluster, failure: undefined });
     expect(listResults()).to.deep.equal(["ok: undefined"]);
   });
+
+  it("follows the containers after a restart, even if no pass runs", () => {
+    const view = new FactView();
+    const start = (containers: number) => {
+      const publisher = new Publisher({
+        owner: id,
+        now: () => 0,
+        write: (values) => view.apply(changesFromGossip(id, values, () => expect.fail("a fact is invalid"))),
+      });
+      const counter = { count: () => containers, countDocker: () => containers } as unknown as ContainerCounter;
+      return new OwnFacts({ id, view, publisher, withdrawStale: () => {} }, nodeFact(id).body, counter);
+    };
+    start(2).recordPass({ cluster, failure: undefined });
+    start(0).publishStatuses();
+    const status = findStatus(view.snapshot().statuses, id, "net7");
+    expect(status).to.deep.equal({ overlay: "net7", state: "ok", containers: 0 });
+  });
 });
