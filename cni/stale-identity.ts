@@ -1,7 +1,7 @@
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp, type Ip, ipBytes } from "../lib/address.ts";
 import { NetError, tryOr } from "../lib/error.ts";
-import { parseProcessStat } from "../lib/host/process-stat.ts";
+import { readProcessStat } from "../lib/host/process-stat.ts";
 import { IDENTITY_MAPS, type IdentityGuard } from "../lib/net/network-guard.ts";
 import type { Files } from "../lib/storage/files.ts";
 import type { Call, Host } from "./protocol.ts";
@@ -24,7 +24,7 @@ export function avoidStaleIdentity(
   leased: Result,
   { allocate, release }: Allocator,
 ): Result {
-  if (isRunning(host.files, guard.pidFile)) return leased;
+  if (tryOr(() => isRunning(host.files, guard.pidFile), false)) return leased;
   const identified = listIdentified(host.kernel(), guard.table);
   const refused = new Set<string>();
   for (let result = leased; ; result = allocate()) {
@@ -43,9 +43,8 @@ export function avoidStaleIdentity(
 }
 
 function isRunning(files: Files, pidFile: string): boolean {
-  const read = (path: string): string => new TextDecoder().decode(tryOr(() => files.read(path), undefined));
-  const [pid, start] = read(pidFile).trim().split(" ");
-  const stat = parseProcessStat(read(`/proc/${Number(pid)}/stat`));
+  const [pid, start] = new TextDecoder().decode(files.read(pidFile)).trim().split(" ");
+  const stat = readProcessStat(files, Number(pid));
   return stat !== undefined && stat.start === start && stat.state.toUpperCase() !== "T";
 }
 

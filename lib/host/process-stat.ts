@@ -1,3 +1,5 @@
+import type { Files } from "../storage/files.ts";
+
 export interface ProcessStat {
   /** `R` running, `S` sleeping, `D` disk wait, or `T` or `t` stopped. */
   readonly state: string;
@@ -11,4 +13,9 @@ export function parseProcessStat(text: string): ProcessStat | undefined {
   const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
   const [state, start] = [fields[0], fields[19]];
   return state === undefined || "ZX".includes(state) || start === undefined ? undefined : { state, start };
+}
+
+/** Returns undefined if the process has exited or is in another PID namespace. */
+export function readProcessStat(files: Pick<Files, "read">, pid: number): ProcessStat | undefined {
+  return parseProcessStat(new TextDecoder().decode(files.read(`/proc/${pid}/stat`)));
 }

@@ -4,6 +4,7 @@ import type { PreviousReports } from "../../inventory/adapters/docker/labels.ts"
 import { DockerSource } from "../../inventory/adapters/docker/source.ts";
 import type { Source } from "../../inventory/adapters/source.ts";
 import type { Task } from "../../inventory/task.ts";
+import { linuxFiles } from "../../kernel/system/file.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { FakeOverlays } from "../support/cluster/endpoints.ts";
 import { RecordingSink } from "../support/cluster/facts-sink.ts";
@@ -42,7 +43,7 @@ describeDocker("the Docker task source with a real engine", [], () => {
   function start(previous?: PreviousReports): void {
     const engine = createDockerEngine(machine.socket, REPLY_MS, previous);
     // The poll interval is so long that only events can reveal changes.
-    const options = { engine, agent: AGENT, clock: systemClock, random, listEveryMs: 3_600_000 };
+    const options = { engine, agent: AGENT, files: linuxFiles, clock: systemClock, random, listEveryMs: 3_600_000 };
     source = new DockerSource({ ...options, overlays: new FakeOverlays({ "10.78.": "red" }), maxRetryMs: 500 });
     source.start(sink);
   }

@@ -1,7 +1,7 @@
 import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf, NetError, tryOr } from "../../../lib/error.ts";
 import { ShapeError } from "../../../lib/formats/shape.ts";
-import { parseProcessStat } from "../../../lib/host/process-stat.ts";
+import { readProcessStat } from "../../../lib/host/process-stat.ts";
 import { type Controller, startController, startTimer } from "../../../lib/scheduling/controller.ts";
 import { REST_MS } from "../../../lib/scheduling/rest.ts";
 import type { Services } from "../../../lib/services.ts";
@@ -37,7 +37,7 @@ export interface DockerSourceOptions extends Pick<Services, "clock" | "random"> 
   /** If this function returns false, the source reports no tasks and no problem. By default, Docker is required. */
   readonly isInstalled?: () => Promise<boolean>;
   /** Reads /proc, to notice the containers that exit while Docker is down. */
-  readonly files?: Pick<Files, "read">;
+  readonly files: Pick<Files, "read">;
   readonly agent: LocalAgent;
   readonly overlays: LocalOverlays;
   readonly findLocalPorts?: FindLocalPorts | undefined;
@@ -153,8 +153,7 @@ export class DockerSource implements Source {
   }
 
   #readProcessStart({ State: { Pid } }: ContainerInspection): string | undefined {
-    const stat = Pid ? this.#options.files?.read(`/proc/${Pid}/stat`) : undefined;
-    return stat && parseProcessStat(new TextDecoder().decode(stat))?.start;
+    return Pid ? readProcessStat(this.#options.files, Pid)?.start : undefined;
   }
 
   #disconnect(): void {

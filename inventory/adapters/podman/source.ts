@@ -1,6 +1,7 @@
 import type { Cancel } from "../../../lib/clock.ts";
-import { messageOf, NetError } from "../../../lib/error.ts";
+import { messageOf, NetError, tryOr } from "../../../lib/error.ts";
 import { ShapeError } from "../../../lib/formats/shape.ts";
+import { readProcessStat } from "../../../lib/host/process-stat.ts";
 import { type Controller, startController } from "../../../lib/scheduling/controller.ts";
 import { REST_MS } from "../../../lib/scheduling/rest.ts";
 import { Subscribers } from "../../../lib/scheduling/subscribers.ts";
@@ -275,7 +276,8 @@ export class PodmanSource implements Source, PodmanLabels {
   /** The event does not name the signal, and Podman delays the inspection until it has cleaned up the container. */
   #drainIfExited(id: string, entry: Entry): void {
     const { inspection } = entry;
-    if (!inspection?.State.Pid || this.#options.files.stat(`/proc/${inspection.State.Pid}`) !== undefined) return;
+    const pid = inspection?.State.Pid;
+    if (!pid || tryOr(() => readProcessStat(this.#options.files, pid), undefined) !== undefined) return;
     entry.inspection = { ...inspection, State: { ...inspection.State, Status: "stopping" } };
     this.#label(id, entry);
     this.#report();

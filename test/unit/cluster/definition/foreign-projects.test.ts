@@ -43,6 +43,7 @@ async function start(records?: readonly object[]) {
     agent: { id: "b", addresses: ["10.0.0.2"] },
     overlays: new FakeOverlays({ "9.": "dcos" }),
     foreignProjects: followForeignProjects(definition, "b", files, "/state"),
+    files,
     clock,
     random: () => 0.5,
   }).start(sink);

@@ -3,10 +3,12 @@ import type { ContainerInspection } from "../../../../../inventory/adapters/dock
 import type { DockerEngine, EngineListener } from "../../../../../inventory/adapters/docker/engine.ts";
 import { DockerSource } from "../../../../../inventory/adapters/docker/source.ts";
 import { NetError } from "../../../../../lib/error.ts";
+import { FakeDisk } from "../../../../fake-kernel/files.ts";
 import { FakeOverlays } from "../../../../support/cluster/endpoints.ts";
 import { RecordingSink } from "../../../../support/cluster/facts-sink.ts";
 import { type FakeClock, fakeClock } from "../../../../support/fake-clock.ts";
 
+const files = new FakeDisk().files();
 const container = (id: string, StartedAt: string): ContainerInspection => ({
   Id: id,
   Name: id === "renamed" ? "/renamed-blue" : `/${id}`,
@@ -83,7 +85,7 @@ describe("Docker source race conditions", () => {
 
   async function start(isInstalled = async () => true): Promise<() => Promise<void>> {
     const agent = { id: "node-a", addresses: ["10.0.0.1"] };
-    const source = new DockerSource({ engine, isInstalled, agent, overlays, clock, random: () => 0.5 });
+    const source = new DockerSource({ engine, isInstalled, agent, overlays, files, clock, random: () => 0.5 });
     source.start(sink);
     await clock.advance(20);
     return () => source.stop();
@@ -108,7 +110,7 @@ describe("Docker source race conditions", () => {
   it("keeps a Compose container until it is removed, and remembers a stop until its next run", async () => {
     engine.exited.add("job");
     const agent = { id: "node-a", addresses: ["10.0.0.1"] };
-    const source = new DockerSource({ engine, agent, overlays, clock, random: () => 0.5 });
+    const source = new DockerSource({ engine, agent, overlays, files, clock, random: () => 0.5 });
     source.start(sink);
     const readAfter = async (ms: number) => {
       await clock.advance(ms);

@@ -397,7 +397,15 @@ describe("the Nomad source", () => {
     async function startDocker(container: ContainerInspection): Promise<RecordingSink> {
       const engine = { list: async () => [container.Id], inspect: async () => container, listen: async () => () => {} };
       const reports = new RecordingSink();
-      docker = new DockerSource({ engine, agent: AGENT, overlays, allocations: source, clock, random: () => 0.5 });
+      docker = new DockerSource({
+        engine,
+        agent: AGENT,
+        overlays,
+        allocations: source,
+        files: { read: () => undefined },
+        clock,
+        random: () => 0.5,
+      });
       docker.start(reports);
       await pass(100);
       return reports;

@@ -156,7 +156,8 @@ describe("the Podman source", () => {
   ])
     it(`reports ${state} before Podman responds, if a signal ${effect}`, async () => {
       const host = await new Host(VIP).attach();
-      if (state === "running") host.files.makeDirectory("/proc/70");
+      host.files.makeDirectory("/proc/70");
+      host.files.replace("/proc/70/stat", `70 (web) ${state === "running" ? "S" : "Z"}${" 1".repeat(19)}`);
       host.beforeResponse = () => new Promise(() => {});
       host.listener?.event({ id: ID, action: "kill" });
       expect(host.reports.tasks[0]?.state).to.equal(state);
