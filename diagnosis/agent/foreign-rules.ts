@@ -11,7 +11,7 @@ import type { DnsSettings } from "../../dns/settings.ts";
 import { BRIDGE_PATTERNS } from "../../firewall/host/closed.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { equalIp, type Family, formatIp, halves, type Prefix } from "../../lib/address.ts";
-import { memoLast } from "../../lib/collections/memo.ts";
+import { memoLast, sameItems } from "../../lib/collections/memo.ts";
 import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import { type DnsRoute, findDnsDrops, HOST_LINK } from "../firewall/dns.ts";
 import { identifyFirewall, isUfwChain } from "../firewall/exception.ts";
@@ -113,8 +113,9 @@ export class ForeignRules {
   #refresh(): void {
     const generation = this.#kernel.nftables.generation();
     if (generation === this.#generation) return;
-    const { chains } = this.#kernel.enter(readForeignRules);
-    this.#ruleset = { chains: chains.filter(({ table }) => table !== FIREWALLD_RELOAD_TABLE) };
+    const { chains } = this.#kernel.enter(() => readForeignRules(this.#ruleset));
+    const lasting = chains.filter(({ table }) => table !== FIREWALLD_RELOAD_TABLE);
+    if (!sameItems(lasting, this.#ruleset.chains)) this.#ruleset = { chains: lasting };
     this.#hasUfw = chains.some(({ name }) => isUfwChain(name));
     this.#generation = generation;
   }

@@ -1,56 +1,63 @@
-import { readDormantTables } from "../../kernel/nft/default-deny.ts";
+import { NETLINK_NETFILTER, Netlink } from "../../kernel/netlink/netlink.ts";
+import { readFilterChains } from "../../kernel/nft/default-deny.ts";
 import { NftListing } from "../../kernel/nft/listing.ts";
-import type { Chain, Flow, NftObject, Rule, Ruleset } from "./ruleset.ts";
+import { FAMILY } from "../../kernel/nft/message.ts";
+import { readChainVersions } from "../../kernel/nft/outline.ts";
+import { tryOr } from "../../lib/error.ts";
+import type { Chain, NftObject, Rule, Ruleset } from "./ruleset.ts";
 
 /** Matches the tables that dcos-net owns. */
 const OWN_TABLE = /^dcos/;
-const HOOKS: ReadonlySet<unknown> = new Set<Flow["hook"]>(["input", "forward", "output"]);
-const FAMILIES: ReadonlySet<unknown> = new Set(["ip", "ip6", "inet"]);
 /**
  * The maximum number of chains to read, so that a large ruleset, such as Kubernetes creates, cannot stall the agent.
  */
 const MAX_CHAINS = 200;
 
-/** Reads the filter rules of other programs in the calling thread's network namespace. */
-export function readForeignRules(): Ruleset {
-  const dormant = readDormantTables();
+/** The kernel's version of each chain at the time when it was listed. */
+const listedVersions = new WeakMap<Chain, bigint | undefined>();
+
+type ChainName = Pick<Chain, "family" | "table" | "name">;
+
+/**
+ * Reads the filter rules of other programs in the calling thread's network namespace. Reuses the unchanged chains of
+ * `previous`, because a listing is slow, and Docker changes the ruleset for each container.
+ */
+export function readForeignRules(previous?: Ruleset): Ruleset {
+  using socket = Netlink.open(NETLINK_NETFILTER);
   using listing = NftListing.open();
-  const baseChains = extractChains(listing.json("chains")).filter(
-    ({ family, table, hook, type }) =>
-      FAMILIES.has(family) &&
-      HOOKS.has(hook) &&
-      type === "filter" &&
-      !OWN_TABLE.test(String(table)) &&
-      !dormant.has(`${family} ${table}`),
-  );
-  const chains: Chain[] = [];
-  const queue = baseChains.map(chainSpec);
-  const seen = new Set(queue);
-  for (const spec of queue) {
-    if (chains.length === MAX_CHAINS) break;
+  const known = new Map(previous?.chains.map((chain) => [chainSpec(chain), chain]));
+  const tables = new Map<string, ReadonlyMap<string, bigint> | undefined>();
+  const read = (spec: string, { family, table, name }: ChainName): Chain | undefined => {
+    const readVersions = () => tryOr(() => readChainVersions(socket, FAMILY[family] ?? 0, table), undefined);
+    const version = tables.getOrInsertComputed(`${family} ${table}`, readVersions)?.get(name);
+    const before = known.get(spec);
+    if (before !== undefined && version !== undefined && listedVersions.get(before) === version) return before;
     const chain = readChain(listing, spec);
+    if (chain !== undefined) listedVersions.set(chain, version);
+    return chain;
+  };
+  const queue = new Map<string, ChainName>();
+  const enqueue = (chain: ChainName) => queue.getOrInsert(chainSpec(chain), chain);
+  for (const { found } of readFilterChains(socket))
+    if (!OWN_TABLE.test(found.table)) enqueue({ ...found, name: found.chain });
+  const chains: Chain[] = [];
+  for (const [spec, names] of queue) {
+    if (chains.length === MAX_CHAINS) break;
+    const chain = read(spec, names);
     if (chain === undefined) continue;
     chains.push(chain);
-    for (const target of listJumpTargets(chain)) {
-      const next = `${chain.family} ${chain.table} ${target}`;
-      if (!seen.has(next)) queue.push(next);
-      seen.add(next);
-    }
+    for (const name of listJumpTargets(chain)) enqueue({ ...names, name });
   }
   return { chains };
 }
 
-function extractChains(objects: readonly unknown[]): NftObject[] {
-  return objects.flatMap((object) => (object as { readonly chain?: NftObject }).chain ?? []);
-}
-
-function chainSpec({ family, table, name }: NftObject): string {
+function chainSpec({ family, table, name }: ChainName): string {
   return `${family} ${table} ${name}`;
 }
 
 function readChain(listing: NftListing, spec: string): Chain | undefined {
   const objects = listing.json(`chain ${spec}`);
-  const [chain] = extractChains(objects);
+  const [chain] = objects.flatMap((object) => (object as { readonly chain?: NftObject }).chain ?? []);
   if (chain === undefined) return undefined;
   const texts = parseRuleTexts(listing.text(`chain ${spec}`));
   const rules = objects.flatMap((object): Rule[] => {

@@ -14,41 +14,42 @@ const DATA_VERDICT = 2;
 const VERDICT_CODE = 1;
 const DROP = 0;
 const FAMILIES = ["inet", "ip", "ip6"];
-const HOOKS: Readonly<Record<number, DefaultDenyChain["hook"]>> = { 1: "input", 2: "forward" };
+const HOOKS: Readonly<Record<number, FilterChain["hook"]>> = { 1: "input", 2: "forward", 3: "output" };
 /** Expressions that let every packet continue. A `limit` is a condition, so it is not one of them. */
 const NEUTRAL_EXPRESSIONS = new Set(["counter", "log"]);
 
-/** A default-deny chain: its policy is drop, or its last rule unconditionally drops or rejects. */
-export interface DefaultDenyChain {
+/** A base chain that filters traffic. */
+export interface FilterChain {
   readonly family: string;
   readonly table: string;
   readonly chain: string;
-  /** Whether the chain filters local or forwarded traffic. */
+  readonly hook: "input" | "forward" | "output";
+}
+
+/** A default-deny chain: its policy is drop, or its last rule unconditionally drops or rejects. */
+export interface DefaultDenyChain extends FilterChain {
   readonly hook: "input" | "forward";
 }
 
 /** Lists the default-deny chains in the namespace that `enter` switches to. */
 export function readDefaultDenyChains(enter: <T>(action: () => T) => T): DefaultDenyChain[] {
-  const dormant = enter(readDormantTables);
   using socket = enter(() => Netlink.open(NETLINK_NETFILTER));
-  const chains = dump(socket, MESSAGE.getChain, decodeBaseChain);
+  const chains = readFilterChains(socket);
   const lastRuleDrops = new Map(
     dump(socket, MESSAGE.getRule, (rule, family) => [objectKey(rule, RULE.chain, family), dropsAll(rule)] as const),
   );
-  return chains
-    .filter(({ key, drops }) => drops || lastRuleDrops.get(key) === true)
-    .map(({ found }) => found)
-    .filter(({ family, table }) => !dormant.has(`${family} ${table}`));
+  return chains.flatMap(({ key, drops, found: { hook, ...names } }) =>
+    hook !== "output" && (drops || lastRuleDrops.get(key)) ? { ...names, hook } : [],
+  );
 }
 
-/** Returns `family name` for each table in the current namespace whose chains are disabled. */
-export function readDormantTables(): ReadonlySet<string> {
-  using socket = Netlink.open(NETLINK_NETFILTER);
-  return new Set(
-    dump(socket, MESSAGE.getTable, (table, family) =>
-      ((numberAt(table, TABLE.flags) ?? 0) & DORMANT) === 0 ? undefined : `${family} ${textAt(table, TABLE.name)}`,
-    ),
+/** Omits the chains of dormant tables, which are disabled. `key` is `family table chain`. */
+export function readFilterChains(socket: Netlink): { key: string; drops: boolean; found: FilterChain }[] {
+  const dormant = dump(socket, MESSAGE.getTable, (table, family) =>
+    ((numberAt(table, TABLE.flags) ?? 0) & DORMANT) === 0 ? undefined : `${family} ${textAt(table, TABLE.name)}`,
   );
+  const chains = dump(socket, MESSAGE.getChain, decodeBaseChain);
+  return chains.filter(({ found: { family, table } }) => !dormant.includes(`${family} ${table}`));
 }
 
 function dump<T>(socket: Netlink, type: number, decode: (object: Attributes, family: string) => T | undefined): T[] {
@@ -62,7 +63,7 @@ function dump<T>(socket: Netlink, type: number, decode: (object: Attributes, fam
 function decodeBaseChain(chain: Attributes, family: string) {
   const hook = HOOKS[numberAt(readAttributes(chain.get(CHAIN.hook) ?? new Uint8Array()), HOOK_NUMBER) ?? -1];
   if (hook === undefined || textAt(chain, CHAIN.type) !== "filter") return undefined;
-  const found: DefaultDenyChain = { family, table: textAt(chain, CHAIN.table), chain: textAt(chain, CHAIN.name), hook };
+  const found: FilterChain = { family, table: textAt(chain, CHAIN.table), chain: textAt(chain, CHAIN.name), hook };
   return { key: objectKey(chain, CHAIN.name, family), drops: numberAt(chain, CHAIN.policy) === DROP, found };
 }
 

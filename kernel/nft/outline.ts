@@ -17,6 +17,7 @@ const CHAIN_HOOK = 4;
 const CHAIN_POLICY = 5;
 const POLICY_DROP = 0;
 const RULE_CHAIN = 2;
+const RULE_HANDLE = 3;
 const RULE_EXPRESSIONS = 4;
 const RULE_USERDATA = 7;
 const EXPRESSION_NAME = 1;
@@ -86,8 +87,6 @@ export function readOutline(socket: Netlink, family: number, table: string): Nft
 /** Throws ENOENT if the table is missing. */
 export function readDigest(socket: Netlink, family: number, table: string): NftDigest {
   const { get, dump } = createReader(socket, family, table);
-  const pick = (attributes: Attributes, ...types: number[]) =>
-    types.map((type) => attributes.get(type)?.toHex()).join();
   const [tableHandle, flags] = get((head) => [pick(head, TABLE_HANDLE), pick(head, TABLE_FLAGS)] as const);
   const chainHandles = new Map<string, string>();
   const chains = dump(MESSAGE.getChain, (chain) => {
@@ -108,6 +107,30 @@ export function readDigest(socket: Netlink, family: number, table: string): NftD
   const staticSets = sets.flatMap(({ name, isStatic }) => (isStatic ? name : []));
   const frame = JSON.stringify([`${tableHandle},${flags}`, chains, sets]);
   return { frame, rules, tableHandle, chainHandles, staticSets };
+}
+
+/**
+ * Returns a version of each chain, which changes whenever the chain's listing does, apart from its counters. Throws
+ * ENOENT if the table is missing.
+ */
+export function readChainVersions(socket: Netlink, family: number, table: string): Map<string, bigint> {
+  const { get, dump } = createReader(socket, family, table);
+  // A rule refers to an anonymous set by a name that the kernel reuses.
+  const sets = dump(MESSAGE.getSet, (set) => pick(set, SET_HANDLE));
+  const frame = `${get((head) => pick(head, TABLE_HANDLE))} ${sets.join()}`;
+  const versions = new Map<string, bigint>();
+  const add = (chain: string, text: string): undefined => {
+    versions.set(chain, Bun.hash.wyhash(text, versions.get(chain)));
+  };
+  dump(MESSAGE.getChain, (chain) => add(textAt(chain, CHAIN_NAME), frame + pick(chain, CHAIN_HANDLE, CHAIN_POLICY)));
+  dump(MESSAGE.getRule, (rule) =>
+    add(textAt(rule, RULE_CHAIN), pick(rule, RULE_HANDLE, RULE_USERDATA) + hashExpressions(rule)),
+  );
+  return versions;
+}
+
+function pick(attributes: Attributes, ...types: number[]): string {
+  return types.map((type) => attributes.get(type)?.toHex()).join();
 }
 
 /** A rule's handle cannot stand for its contents, because `nft replace rule` keeps the handle. */

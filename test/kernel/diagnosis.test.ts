@@ -156,6 +156,36 @@ describe("kernel queries for diagnosis", () => {
     expect(evaluateRuleset(kernel.enter(readForeignRules), flow)).to.deep.equal({ mayDrop: false });
   });
 
+  it("lists only the third-party chains that have changed", () => {
+    const host = namespaces.open("changed-chains").kernel;
+    host.nftables.run([
+      "add table inet other",
+      "add chain inet other input { type filter hook input priority 0 ; policy accept ; }",
+      "add chain inet other site",
+      "add rule inet other input jump site",
+      "add rule inet other site udp dport 1 counter drop",
+    ]);
+    let ruleset = host.enter(readForeignRules);
+    const listReread = (...commands: string[]) => {
+      const previous = ruleset;
+      host.nftables.run(commands);
+      ruleset = host.enter(() => readForeignRules(previous));
+      expect(ruleset).to.deep.equal(host.enter(readForeignRules));
+      return ruleset.chains.filter((chain) => !previous.chains.includes(chain)).map(({ name }) => name);
+    };
+    const replace = (rule: string) =>
+      `replace rule inet other site handle ${ruleset.chains[1]?.rules[0]?.handle} ${rule}`;
+    expect(listReread("add table ip unrelated")).to.deep.equal([]);
+    expect(listReread(replace("udp dport 2 counter drop"))).to.deep.equal(["site"]);
+    expect(
+      listReread("flush chain inet other site", "add rule inet other site udp dport 2 counter drop"),
+    ).to.deep.equal(["site"]);
+    expect(listReread("add chain inet other input { policy drop ; }")).to.deep.equal(["input"]);
+    listReread(replace("udp dport { 1, 2 } drop"));
+    host.nftables.run([replace("udp dport { 3, 4 } drop")]);
+    expect(listReread(replace("udp dport { 5, 6 } drop"))).to.include("site");
+  });
+
   it("reports a forwarding policy only while an overlay is enabled", () => {
     const host = namespaces.open("disabled-overlays").kernel;
     host.nftables.run([
