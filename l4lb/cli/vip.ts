@@ -139,6 +139,6 @@ function formatBackendRow({ ip, port, weight, tasks, counters = {} }: VipBackend
 }
 
 function formatTaskState({ state, drain, lost }: VipBackendEntry["tasks"][number]): string {
-  const drained = drain === undefined ? "" : ` (${drain.cause}, drained ${formatAge(drain.age * 1000)})`;
+  const drained = drain === undefined ? "" : ` (${drain.cause} for ${formatAge(drain.age * 1000)})`;
   return `${state}${drained}${lost ? " (lost)" : ""}`;
 }
