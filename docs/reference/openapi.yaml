@@ -65,6 +65,10 @@ paths:
       description: "Gives the node new subnets, or returns 409 if it has no conflict. A node with containers requires `force`.",
       requestBody: { required: true, content: { application/json: { schema: { type: object, required: [node], properties: { node: { type: string }, force: { type: boolean } } } } } },
       responses: { "200": { $ref: "#/components/responses/Object", description: "`node` and its new `subnets`." }, default: { $ref: "#/components/responses/Error" } } }
+  /v1/rollback:
+    post: { operationId: announceRollback, tags: [Nodes and masters], summary: Prepare this node for a rollback,
+      description: "Makes all nodes publish their containers in the form of the previous release. `dcos-net rollback` calls it.",
+      responses: { "200": { $ref: "#/components/responses/Object", description: "`pending` names the nodes that have not done so within 15 seconds." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/backup:
     get: { operationId: backup, tags: [Nodes and masters], summary: Export a backup,
       description: "Fails until this node has the complete cluster definition. Requires write access if a pool has raw configuration.",

@@ -5,7 +5,6 @@ import { createMetricsPage } from "../../../../agent/http/metrics.ts";
 import { routes } from "../../../../agent/http/routes.ts";
 import { RequestCounter } from "../../../../agent/http/traffic.ts";
 import { FEATURES } from "../../../../cli/features.ts";
-import { ROLLBACK_PATH } from "../../../../history/previous-release/rollback-facts.ts";
 import { ROOT, sampleState } from "../../../support/agent/api-state.ts";
 import { METRICS } from "../../../support/agent/features.ts";
 import { OpenApi } from "../../../support/agent/open-api.ts";
@@ -23,9 +22,7 @@ describe("API routes", () => {
   const names = all.flatMap(({ method, path, isPlaceholder }) => (isPlaceholder ? [] : `${method} ${path}`));
 
   it("match docs/reference/openapi.yaml", () => {
-    const others = names.filter(
-      (name) => !["GET /", `POST ${ROLLBACK_PATH}`].includes(name) && !/^GET \/ui(?:$|\/.)/.test(name),
-    );
+    const others = names.filter((name) => name !== "GET /" && !/^GET \/ui(?:$|\/.)/.test(name));
     expect([...new OpenApi().operations().keys()]).to.have.members(others);
   });
 
