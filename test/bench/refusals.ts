@@ -1,11 +1,12 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
+import { type Benchmark, budgetUsage, type Measurement, summarize } from "./measurement.ts";
 import type { Cost, Reader } from "./refusals-reader.ts";
 
 const TIME_BUDGET = { max: 1000 };
 const MEMORY_BUDGET = { max: 100 };
+const WORST_SHOWN = 6;
 
 const repeat = (count: number, item: (index: number) => string, separator = ""): string =>
   Array.from({ length: count }, (_, index) => item(index)).join(separator);
@@ -60,7 +61,10 @@ export const REFUSALS: Benchmark = {
     try {
       const measurements: Measurement[] = [];
       for (const input of INPUTS) measurements.push(...(await measure(input, join(directory, "input"), runs)));
-      return measurements;
+      const worst = measurements
+        .filter(({ budget }) => budget !== undefined)
+        .sort((a, b) => (budgetUsage(b) ?? 0) - (budgetUsage(a) ?? 0));
+      return [...worst.slice(0, WORST_SHOWN), ...measurements.filter(({ budget }) => budget === undefined)];
     } finally {
       rmSync(directory, { recursive: true });
     }
