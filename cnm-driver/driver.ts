@@ -74,7 +74,6 @@ export class DockerDriver {
       overlays,
       bridgeDefaults,
     });
-    const awaitRecovery = (overlay: string) => this.lost.awaitRecovery(overlay);
     this.hostnames = new OwnHostnames({ files, clock, log, store: this.store, stateDir, findEngineRoot });
     const { awaitGatewayNetwork = async () => false, inquiry } = dependencies;
     this.gateways = new GatewayTakeover({
@@ -96,7 +95,7 @@ export class DockerDriver {
         bootId,
         findLost: (overlay, family, held) => findLostLeases(kernel, this.store, overlay, family, held),
       },
-      awaitRecovery,
+      awaitRecovery: (overlay) => this.lost.awaitRecovery(overlay),
       clock,
       isInUse: (overlay, ip) => this.#isAddressInUse(overlay, ip),
       onRelease: (overlay, ip) => this.#handleAddressRelease(overlay, ip),
@@ -108,7 +107,7 @@ export class DockerDriver {
       store: this.store,
       overlays,
       leases: this.ipam,
-      awaitRecovery,
+      lost: this.lost,
       history,
       keys: new ContainerKeys(history, this.store, this.sandboxes),
       sandboxes: this.sandboxes,

@@ -54,6 +54,12 @@ export class LostEndpoints {
     });
   }
 
+  /** Gives the reconciler time to restore a network's record, because Docker uses only networks that exist. */
+  async awaitNetwork(id: string): Promise<void> {
+    const { clock, store } = this.#dependencies;
+    await pollUntil(clock, RECOVERY_WAIT_MS, () => store.network(id) !== undefined);
+  }
+
   /** Rebuilds an endpoint's record from Docker's description. `now` is Unix time in ms. */
   async adopt(network: NetworkRecord, details: EndpointDetails, now: number): Promise<void> {
     const { store, sandboxes, bridgeDefaults } = this.#dependencies;

@@ -40,6 +40,7 @@ import type { GatewayTakeover } from "./gateway/takeover.ts";
 import { chooseHostPorts, describeDockerPorts, type HostPortContext } from "./host-port-choice.ts";
 import type { IpamDriver } from "./ipam.ts";
 import { needsFallbackGateway } from "./ipv6-only.ts";
+import type { LostEndpoints } from "./lost-endpoints.ts";
 import { isInternal, readNetworkOptions } from "./network-options.ts";
 import {
   buildEndpointRecord,
@@ -72,8 +73,7 @@ export interface NetworkDependencies extends HostPortContext, Pick<Services, "fi
   readonly overlays: () => readonly DockerOverlay[];
   /** Manages the leases of networks that do not use the dcos IPAM driver. */
   readonly leases: Pick<IpamDriver, "assign" | "hold" | "drop" | "release" | "removeEmptyStores">;
-  /** Resolves once the addresses of the overlay's running containers are known. */
-  readonly awaitRecovery: (overlay: string) => Promise<void>;
+  readonly lost: Pick<LostEndpoints, "awaitNetwork" | "awaitRecovery">;
   readonly history: AddressHistory;
   readonly keys: ContainerKeys;
   readonly sandboxes: Sandboxes;
@@ -206,11 +206,12 @@ export class NetworkDriver {
   }
 
   async createEndpoint(body: ConfigObject, overlays: readonly DockerOverlay[]): Promise<object> {
-    const { store, kernel, files } = this.#dependencies;
+    const { store, kernel, files, lost } = this.#dependencies;
     const request = readCreateEndpoint(body);
+    await lost.awaitNetwork(request.network);
     const { overlay: name, isBound, isLocal } = this.#requireNetwork(request);
     // Only Docker allocates addresses on a host-local network.
-    if (isLocal !== true) await this.#dependencies.awaitRecovery(name);
+    if (isLocal !== true) await lost.awaitRecovery(name);
     if (isBound === true) await this.rebind(name, overlays);
     const reserved = overlays.find((each) => each.name === name)?.pools[0]?.flat?.staticAddresses;
     const requested = reserved?.find((each) => request.addresses.some(({ ip }) => equalIp(ip, each)));

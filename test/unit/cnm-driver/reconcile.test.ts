@@ -183,15 +183,19 @@ describe("the reconciliation with the Docker engine", () => {
       expect(reconciler.conflicts).to.equal(undefined);
     });
 
-    it("delays an allocation until the records are restored", async () => {
-      await lose(`state/endpoint-${ENDPOINT}.json`, "leases");
-      const creation = create(OTHER);
-      await Bun.sleep(50);
-      expect(addressesOf(OTHER)).to.deep.equal([]);
-      await pass();
-      expect((await creation).status).to.equal(200);
-      expect(new Set([...addresses, ...addressesOf(OTHER)]).size).to.equal(4);
-    });
+    for (const [records, path] of [
+      ["endpoint's record is", `state/endpoint-${ENDPOINT}.json`],
+      ["network's record is", "state"],
+    ] as const)
+      it(`delays an allocation until the ${records} restored`, async () => {
+        await lose(path, "leases");
+        const creation = create(OTHER);
+        await Bun.sleep(50);
+        expect(addressesOf(OTHER)).to.deep.equal([]);
+        await pass();
+        expect((await creation).status).to.equal(200);
+        expect(new Set([...addresses, ...addressesOf(OTHER)]).size).to.equal(4);
+      });
 
     it("removes a link whose endpoint Docker no longer has", async () => {
       await lose("state");
