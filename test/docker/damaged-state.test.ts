@@ -194,19 +194,8 @@ describeDocker("a host with running containers, whose state files are damaged", 
   });
 
   it("fails its status while two Docker containers have one address", async () => {
-    await runDocker("twin", "dcos");
-    const pid = (await docker("inspect", "--format", "{{.State.Pid}}", "twin")).trim();
-    await lab.onHost(
-      HOST,
-      "nsenter",
-      `--net=/proc/${pid}/ns/net`,
-      "ip",
-      "address",
-      "add",
-      `${servers.db}/32`,
-      "dev",
-      "eth0",
-    );
+    await docker("run", "-d", "--name", "twin", "--network", "dcos", "--cap-add", "NET_ADMIN", IMAGE, "sleep", "1d");
+    await docker("exec", "twin", "busybox", "ip", "address", "add", `${servers.db}/32`, "dev", "eth0");
     await retry(() => expect(lab.findings(HOST).map(({ kind }) => kind)).to.include("address-twice"));
     expect(await isHealthy()).to.equal(false);
     await docker("rm", "--force", "twin");
