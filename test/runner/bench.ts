@@ -3,6 +3,7 @@ import { parseArgs } from "node:util";
 import { AGENT, SCALE } from "../bench/agent.ts";
 import { CONTAINER_START, VIP_ROUNDS } from "../bench/churn.ts";
 import { BURST, CHAIN, PLAIN } from "../bench/cni.ts";
+import { COMPOSE } from "../bench/compose.ts";
 import { NEW_CONNECTIONS } from "../bench/connections.ts";
 import { DNS_LOCAL } from "../bench/dns.ts";
 import { DNS_FORWARD } from "../bench/dns-forward.ts";
@@ -93,6 +94,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   DNS_UPDATE,
   DOCKER,
   DOCKER_NEWER,
+  COMPOSE,
   SHORT_NAMES,
   SHORT_NAMES_NEWER,
   MANY_NETWORKS,
