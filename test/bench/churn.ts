@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { Spec } from "./churn-host.ts";
-import { GROWTH } from "./growth.ts";
 import { Host } from "./host.ts";
+import { LOAD } from "./load.ts";
 import { type Benchmark, summarize } from "./measurement.ts";
 
 const WARM_UP_ROUNDS = 4;
@@ -10,7 +10,7 @@ const WARM_UP_ROUNDS = 4;
 export const CONTAINER_START: Benchmark = {
   name: "container-start",
   runs: 5,
-  whyNot: GROWTH.whyNot,
+  whyNot: LOAD.whyNot,
   async run(runs) {
     const sample = async (peers: number) =>
       summarize((await repeat({ peers }, WARM_UP_ROUNDS + runs)).slice(WARM_UP_ROUNDS));
@@ -32,7 +32,7 @@ export const CONTAINER_START: Benchmark = {
 export const VIP_ROUNDS: Benchmark = {
   name: "vip-rounds",
   runs: 10,
-  whyNot: GROWTH.whyNot,
+  whyNot: LOAD.whyNot,
   async run(runs) {
     const rounds = await repeat({ vips: 10_000 }, runs);
     const middle = runs >> 1;

@@ -12,12 +12,12 @@ import { DOCKER, DOCKER_NEWER } from "../bench/docker.ts";
 import { ENCRYPTION, ENCRYPTION_CPU } from "../bench/encryption.ts";
 import { ENGINE_FAILOVER } from "../bench/engine-failover.ts";
 import { FAILOVER } from "../bench/failover.ts";
-import { GROWTH, LOAD } from "../bench/growth.ts";
 import { IDLE } from "../bench/idle.ts";
 import { L7, L7_THROUGHPUT } from "../bench/l7.ts";
 import { L7_ROLLING } from "../bench/l7-rolling.ts";
 import { LABELS } from "../bench/labels.ts";
 import { LEASES } from "../bench/leases.ts";
+import { LOAD } from "../bench/load.ts";
 import { MANY_NETWORKS } from "../bench/many-networks.ts";
 import type { Benchmark } from "../bench/measurement.ts";
 import { MESOS } from "../bench/mesos.ts";
@@ -73,7 +73,6 @@ const BENCHMARKS: readonly Benchmark[] = [
   DNS_NODE,
   AGENT,
   SCALE,
-  GROWTH,
   LOAD,
   DNS_LOCAL,
   VIP_EVENT,

@@ -16,7 +16,7 @@ import {
   waitForName,
 } from "./single-agent.ts";
 
-// The host process for growth.ts. Starts an agent with an input of the requested size.
+// The host process for load.ts. Starts an agent with an input of the requested size.
 
 export interface Spec {
   readonly way: keyof typeof SCENARIOS;
