@@ -63,8 +63,7 @@ export interface BackendEntry {
 export function listBackendEntries({ pool, balancer }: Pick<PoolReport, "pool" | "balancer">): BackendEntry[] {
   const { backends, routes, frontends } = balancer()?.pool() ?? pool();
   const routesByBackend = new Map<string, string[]>();
-  const addRoute = (backend: string, route: string): void =>
-    void routesByBackend.set(backend, [...(routesByBackend.get(backend) ?? []), route]);
+  const addRoute = (backend: string, route: string): void => void routesByBackend.getOrInsert(backend, []).push(route);
   for (const { backend, host, path } of routes) addRoute(backend, path === "/" ? host : `${host}${path}`);
   for (const { fallback, address, port, rules = [] } of frontends) {
     const listener = `${address}:${port}`;

@@ -8,10 +8,19 @@ import { messageOf, tryOr } from "../../lib/error.ts";
 import type { HostnameState } from "./hostnames.ts";
 import type { Outcome } from "./wait.ts";
 
+/** Throws if the rules cannot be read. */
+export type ClosedPortReader = () => readonly ClosedPort[];
+
+/** The reader lists the host's rules again only if they have changed. */
+export function createClosedPortReader(kernel: Kernel, config: Config, nodeAddress: string): ClosedPortReader {
+  const rules = new ForeignRules(kernel);
+  return () => listClosedPorts(kernel, rules, config, nodeAddress);
+}
+
 /** Adds the host's firewall to an outcome. The agent's findings cannot serve, because a dry run must also show them. */
-export function checkFirewall(outcome: Outcome, kernel: Kernel, config: Config, nodeAddress: string): Outcome {
+export function checkFirewall(outcome: Outcome, readClosedPorts: ClosedPortReader, config: Config): Outcome {
   try {
-    return addClosedPorts(outcome, listClosedPorts(kernel, new ForeignRules(kernel), config, nodeAddress), config);
+    return addClosedPorts(outcome, readClosedPorts(), config);
   } catch (error) {
     const problem = `cannot check the rules: ${messageOf(error)}`;
     const remedy = "make sure that the load balancer's ports are open";
@@ -20,9 +29,8 @@ export function checkFirewall(outcome: Outcome, kernel: Kernel, config: Config, 
 }
 
 /** `checkFirewall` reports rules that cannot be read. */
-export function isHttpsClosed(kernel: Kernel, config: Config, nodeAddress: string): boolean {
-  const closed = tryOr(() => listClosedPorts(kernel, new ForeignRules(kernel), config, nodeAddress), []);
-  return closed.some(({ port }) => port === config.l7_https_port);
+export function isHttpsClosed(readClosedPorts: ClosedPortReader, config: Config): boolean {
+  return tryOr(readClosedPorts, []).some(({ port }) => port === config.l7_https_port);
 }
 
 /** A closed port is only a note if the other one is open, and no hostname's URL needs it. */

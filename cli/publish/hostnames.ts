@@ -7,7 +7,7 @@ import type { PoolEntry } from "../../l7lb/api/l7.ts";
 import { parseGroups } from "../../l7lb/marathon-lb/port.ts";
 import { listRequestedHostnames } from "../../l7lb/marathon-lb/service.ts";
 import { resolveBalancedApplication } from "../../l7lb/marathon-lb/unit.ts";
-import { explainOutage, isInService } from "../../l7lb/report.ts";
+import { type BackendEntry, explainOutage, isInService, type PoolProblem } from "../../l7lb/report.ts";
 import { toWildcard } from "../../l7lb/tls/wildcard.ts";
 
 /** A hostname that a label requests from this node. */
@@ -26,10 +26,27 @@ export interface HostnameState {
   readonly remedy?: string;
 }
 
-/** The local agent's reports. */
+/** The local agent's reports, indexed so that assessing one hostname does not read those of the others. */
 export interface Observation {
-  readonly pool: Pick<PoolEntry, "backends" | "problems">;
-  readonly certificates: readonly LocalCertificate[];
+  readonly backendsByHostname: ReadonlyMap<string, readonly BackendEntry[]>;
+  readonly errorsByApplication: ReadonlyMap<string, readonly PoolProblem[]>;
+  readonly certificatesByName: ReadonlyMap<string, readonly LocalCertificate[]>;
+}
+
+export function indexObservation(
+  { backends, problems }: Pick<PoolEntry, "backends" | "problems">,
+  certificates: readonly LocalCertificate[],
+): Observation {
+  const backendsByHostname = new Map<string, BackendEntry[]>();
+  for (const backend of backends)
+    for (const hostname of listHostnames(backend)) backendsByHostname.getOrInsert(hostname, []).push(backend);
+  const errors = problems.filter(({ isNote }) => !isNote);
+  const used = certificates.filter(({ state }) => state !== "unused");
+  return {
+    backendsByHostname,
+    errorsByApplication: Map.groupBy(errors, ({ object }) => object),
+    certificatesByName: Map.groupBy(used, ({ name }) => name),
+  };
 }
 
 export function listRequests(tasks: readonly Task[], config: Config): Request[] {
@@ -55,8 +72,8 @@ function formatUrl(hostname: string, isTls: boolean, config: Config): string {
   return `${scheme}://${hostname}${port === standard ? "" : `:${port}`}/`;
 }
 
-export function planHostname(hostname: string, installed: readonly string[], config: Config): HostnameState {
-  const isCovered = config.l7_acme !== "" || installed.includes(hostname) || installed.includes(toWildcard(hostname));
+export function planHostname(hostname: string, installed: ReadonlySet<string>, config: Config): HostnameState {
+  const isCovered = config.l7_acme !== "" || installed.has(hostname) || installed.has(toWildcard(hostname));
   return { hostname, url: formatUrl(hostname, allowsTls(hostname, config) && isCovered, config), state: "planned" };
 }
 
@@ -65,9 +82,9 @@ function allowsTls(hostname: string, config: Config): boolean {
   return config.l7_https_port !== 0 && hostname !== "*";
 }
 
-export function assessHostname(request: Request, { pool, certificates }: Observation, config: Config): HostnameState {
+export function assessHostname(request: Request, observation: Observation, config: Config): HostnameState {
   const { hostname } = request;
-  const certificate = selectCertificate(hostname, certificates);
+  const certificate = selectCertificate(hostname, observation);
   const isTls = allowsTls(hostname, config) && (certificate ? certificate.source !== "none" : config.l7_acme !== "");
   const result = (state: HostnameState["state"], cause?: Pick<LocalCertificate, "problem" | "remedy">) => ({
     hostname,
@@ -76,9 +93,9 @@ export function assessHostname(request: Request, { pool, certificates }: Observa
     ...(cause?.problem !== undefined && { problem: cause.problem }),
     ...(cause?.remedy !== undefined && { remedy: cause.remedy }),
   });
-  const backends = pool.backends.filter((backend) => isReachedBy(backend, hostname));
+  const backends = observation.backendsByHostname.get(hostname) ?? [];
   if (!backends.some(({ servers }) => servers.length > 0)) {
-    const error = pool.problems.find(({ object, isNote }) => !isNote && request.applications.includes(object));
+    const [error] = request.applications.flatMap((name) => observation.errorsByApplication.get(name)?.[0] ?? []);
     if (error === undefined) return result("pending", { problem: "the load balancer has no route to a task yet" });
     return result("failed", { problem: `${error.at ?? ""} ${error.problem}`.trim(), remedy: error.remedy });
   }
@@ -93,8 +110,8 @@ export function assessHostname(request: Request, { pool, certificates }: Observa
   return result("pending", { problem: "the CA has not issued the certificate yet", remedy });
 }
 
-export function isReachedBy({ reachedBy }: PoolEntry["backends"][number], hostname: string): boolean {
-  return reachedBy.some((route) => route.split("/")[0] === hostname);
+export function listHostnames({ reachedBy }: BackendEntry): Set<string> {
+  return new Set(reachedBy.map((route) => route.replace(/\/.*/s, "")));
 }
 
 function explainUnready(backends: PoolEntry["backends"]): string | undefined {
@@ -107,10 +124,8 @@ function explainUnready(backends: PoolEntry["backends"]): string | undefined {
   return errors.length === loaded.length ? `HAProxy cannot connect to the task: ${errors[0]}` : undefined;
 }
 
-function selectCertificate(hostname: string, all: readonly LocalCertificate[]): LocalCertificate | undefined {
-  const names = [hostname, toWildcard(hostname)];
-  const covering = all.filter(
-    ({ name, source, state }) => state !== "unused" && (source === "file" ? names.includes(name) : name === hostname),
-  );
+function selectCertificate(hostname: string, { certificatesByName }: Observation): LocalCertificate | undefined {
+  const wildcards = certificatesByName.get(toWildcard(hostname))?.filter(({ source }) => source === "file");
+  const covering = [...(wildcards ?? []), ...(certificatesByName.get(hostname) ?? [])];
   return covering.find(({ state }) => state === "valid") ?? covering[0];
 }

@@ -1,7 +1,7 @@
 import type { PoolEntry } from "../../l7lb/api/l7.ts";
 import { tryConnect } from "../../l7lb/connect-errors.ts";
 import { isInService } from "../../l7lb/report.ts";
-import { isReachedBy, type Request } from "./hostnames.ts";
+import { listHostnames, type Request } from "./hostnames.ts";
 
 const MAX_PROBED_TASKS = 8;
 
@@ -16,8 +16,9 @@ export function probeBackends(
   requests: readonly Request[],
   reachable: Set<string>,
 ): Promise<Backend[]> {
+  const requested = new Set(requests.map(({ hostname }) => hostname));
   const probe = async (backend: Backend): Promise<Backend> => {
-    if (reachable.has(backend.name) || !requests.some(({ hostname }) => isReachedBy(backend, hostname))) return backend;
+    if (reachable.has(backend.name) || listHostnames(backend).isDisjointFrom(requested)) return backend;
     const errors = await Promise.all(backend.servers.filter(isInService).slice(0, MAX_PROBED_TASKS).map(tryConnect));
     if (errors.includes(undefined)) reachable.add(backend.name);
     const [connectError] = errors;

@@ -19,7 +19,7 @@ import { NetError } from "../../lib/error.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
 import type { RefusedClaim } from "../../services/claims/api/claims.ts";
 import { changeNodeSettings, type NodeChange } from "../settings/change.ts";
-import { checkFirewall, isHttpsClosed } from "./firewall.ts";
+import { checkFirewall, createClosedPortReader, isHttpsClosed } from "./firewall.ts";
 import { formatPublication, formatWithdrawal, type Publication } from "./format.ts";
 import { planHostname } from "./hostnames.ts";
 import { type CertificateOptions, planSettings } from "./plan.ts";
@@ -57,11 +57,12 @@ export async function publish(app: App, options: PublishOptions): Promise<void> 
   // The file can have `l7` on although the agent has not been restarted since.
   const change = await changeNodeSettings(app, { l7: "on", ...changes }, options);
   requireApplied(change);
-  const node = { id: self.id, isHttpsClosed: isHttpsClosed(app.kernel, config, self.private_ip) };
+  const readClosedPorts = createClosedPortReader(app.kernel, config, self.private_ip);
+  const node = { id: self.id, isHttpsClosed: isHttpsClosed(readClosedPorts, config) };
   const local = options.dryRun
     ? { hostnames: await planHostnames(app, config), problems: [] }
     : await waitForHostnames(app, config, node, options.timeout ?? DEFAULT_TIMEOUT_MS);
-  const outcome = checkFirewall(local, app.kernel, config, self.private_ip);
+  const outcome = checkFirewall(local, readClosedPorts, config);
   const result: Publication = {
     enabled: true,
     ...describeChange(change),
@@ -132,7 +133,7 @@ function describeChange({ dryRun, changes }: NodeChange): Pick<NodeChange, "dryR
 }
 
 async function planHostnames(app: App, config: Config): Promise<Publication["hostnames"]> {
-  const installed = listInstalledNames(config);
+  const installed = new Set(listInstalledNames(config));
   return (await queryRequests(app, config)).map(({ hostname }) => planHostname(hostname, installed, config));
 }
 

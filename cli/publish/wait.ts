@@ -11,7 +11,7 @@ import type { PoolProblem } from "../../l7lb/report.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError, tryOr } from "../../lib/error.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
-import { assessHostname, type HostnameState, listRequests, type Request } from "./hostnames.ts";
+import { assessHostname, type HostnameState, indexObservation, listRequests, type Request } from "./hostnames.ts";
 import { probeBackends } from "./probe.ts";
 
 const POLL_INTERVAL = { fixedMs: 500 };
@@ -81,14 +81,16 @@ async function observe(app: App, config: Config, self: string, verified: Verifie
   const hostnames: HostnameState[] = [];
   const requests = await queryRequests(app, config);
   const backends = await probeBackends(pool.backends, requests, verified.backends);
+  const observation = indexObservation({ ...pool, backends }, certificates);
   for (const request of requests) {
-    const found = assessHostname(request, { pool: { ...pool, backends }, certificates }, config);
+    const found = assessHostname(request, observation, config);
     if (blocked !== undefined) hostnames.push({ ...found, state: "failed", problem: `port ${blocked} is not open` });
     else if (found.state !== "serving" || (await isLoaded(request.hostname, config, verified.hostnames)))
       hostnames.push(found);
     else hostnames.push({ ...found, state: "pending", problem: "HAProxy has not loaded the certificate yet" });
   }
-  const isShown = ({ problem }: PoolProblem): boolean => hostnames.some((each) => each.problem?.endsWith(problem));
+  const shown = [...new Set(hostnames.flatMap(({ problem }) => problem ?? []))];
+  const isShown = ({ problem }: PoolProblem): boolean => shown.some((each) => each.endsWith(problem));
   // A note on a hostname label names the port that the label has selected, or corrects its spelling.
   const isRelevant = ({ isNote, at = "", remedy }: PoolProblem): boolean =>
     isNote !== true || [at, remedy].some((text) => text.includes("_VHOST"));

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { inspectConfig } from "../../../../agent/config/config.ts";
 import { SCHEMA } from "../../../../cli/features.ts";
-import { assessHostname, planHostname } from "../../../../cli/publish/hostnames.ts";
+import { assessHostname, indexObservation, planHostname } from "../../../../cli/publish/hostnames.ts";
 import { listInstalledNames } from "../../../../l7lb/agent/certificate-files.ts";
 import type { LocalCertificate } from "../../../../l7lb/api/certificate-query.ts";
 import type { PoolEntry } from "../../../../l7lb/api/l7.ts";
@@ -20,7 +20,11 @@ function assess(hostname: string, certificates: LocalCertificate[], file: object
   const { config } = inspectConfig(SCHEMA, { text, file: "config.json", env: {} });
   const backends = [{ name: "shop", mode: "http", reachedBy: [`${hostname}/cart`], servers: [server] }];
   const pool: Pick<PoolEntry, "backends" | "problems"> = { backends, problems: [] };
-  const { state, url } = assessHostname({ hostname, applications: ["/shop"] }, { pool, certificates }, config);
+  const { state, url } = assessHostname(
+    { hostname, applications: ["/shop"] },
+    indexObservation(pool, certificates),
+    config,
+  );
   return `${state} ${url}`;
 }
 
@@ -35,6 +39,23 @@ describe("the state of a published hostname", () => {
   it("counts an installed wildcard certificate", () => {
     const installed = { name: "*.example.com", source: "file", state: "valid" } as const;
     expect(assess(SHOP, [{ ...ISSUED, state: "unused" }, installed])).to.equal(`serving https://${SHOP}/`);
+  });
+
+  it("is found without reading the backends and certificates of other hostnames", () => {
+    const { config } = inspectConfig(SCHEMA, { text: "{}", file: "config.json", env: {} });
+    const countReads = (count: number): number => {
+      let reads = 0;
+      const watch = <T extends object>(object: T): T =>
+        new Proxy(object, { get: (target, field) => ++reads && Reflect.get(target, field) });
+      const names = Array.from({ length: count }, (_, index) => `site${index}.example.com`);
+      const backends = names.map((name) => watch({ name, mode: "http", reachedBy: [name], servers: [SERVER] }));
+      const certificates = names.map((name) => watch({ ...ISSUED, name }));
+      const observation = indexObservation({ backends, problems: [] }, certificates);
+      for (const hostname of names)
+        expect(assessHostname({ hostname, applications: [] }, observation, config).state).to.equal("serving");
+      return reads;
+    };
+    expect(countReads(100)).to.equal(10 * countReads(10));
   });
 
   it("does not wait for a certificate that no node orders", () => {
@@ -55,7 +76,7 @@ describe("the URL of a planned hostname", () => {
   function plan(hostname: string, file: object = {}): string {
     const text = JSON.stringify({ l7_certificates: directory, ...file });
     const { config } = inspectConfig(SCHEMA, { text, file: "config.json", env: {} });
-    return planHostname(hostname, listInstalledNames(config), config).url;
+    return planHostname(hostname, new Set(listInstalledNames(config)), config).url;
   }
 
   it("uses HTTPS if an installed or an automatic certificate covers the name", () => {
