@@ -332,7 +332,8 @@ export class OverlayReconciler {
     if (desired.scope.isTunnelOnly) return "absent";
     if (desired.isolation.length === 0) return this.#table.exists() ? "differs" : "absent";
     try {
-      return this.#table.matches(desired.isolation) && !this.#options.serviceSets?.hasDrift() ? "fits" : "differs";
+      if (!this.#table.matches(desired.isolation)) return "differs";
+      return this.#options.serviceSets?.hasDrift(this.#table.isProtected()) ? "differs" : "fits";
     } catch {
       // The attempt to set up the table reports the error.
       return "differs";

@@ -1,7 +1,14 @@
 import type { Overlay } from "../cluster/networks/cluster.ts";
 import type { Nftables } from "../kernel/nft/nftables.ts";
-import { applyCommands } from "../kernel/packet-path/rules/commands.ts";
-import { ADDRESS_TYPE, addSet, changeKeys, type SetSpec, serviceType } from "../kernel/packet-path/rules/sets.ts";
+import {
+  ADDRESS_TYPE,
+  addSet,
+  changeKeys,
+  type DirectSet,
+  serviceType,
+  toRawKeyChange,
+  type Values,
+} from "../kernel/packet-path/rules/sets.ts";
 import type { Command } from "../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES, formatIp, type Ip } from "../lib/address.ts";
 import { ISOLATION_TABLE, OVERLAY_TABLE } from "./filter-commands.ts";
@@ -35,8 +42,8 @@ export interface ServiceSource {
   stop(): void;
 }
 
-const SPECS: readonly SetSpec[] = KINDS.flatMap((kind) =>
-  FAMILIES.map((family): SetSpec => {
+const SPECS: readonly DirectSet[] = KINDS.flatMap((kind) =>
+  FAMILIES.map((family): DirectSet => {
     const [name, address] = [`${kind}${family}`, ADDRESS_TYPE[family]];
     if (kind === "routed" || kind === "confined") return { name, key: [address] };
     return { name, key: kind === "related" ? [address, ...serviceType(family)] : serviceType(family) };
@@ -89,9 +96,14 @@ export class ServiceSets {
   /** Writes the pending changes. A failure counts as drift, so the next pass recreates the table or reports why. */
   commit(): void {
     if (this.#state !== "written" || this.#pending.size === 0) return;
-    const select = (isAdded: boolean) => [...this.#pending].flatMap(([element, is]) => (is === isAdded ? element : []));
+    const encode = (verb: "create" | "delete") => {
+      const elements = [...this.#pending].flatMap(([element, isAdded]) =>
+        isAdded === (verb === "create") ? element : [],
+      );
+      return groupKeys(elements).map(({ set, keys }) => toRawKeyChange(verb, set, keys));
+    };
     try {
-      applyCommands(this.#nftables, [...buildCommands("add", select(true)), ...buildCommands("delete", select(false))]);
+      this.#nftables.changeElements("inet", ISOLATION_TABLE, [...encode("create"), ...encode("delete")]);
     } catch {
       this.#state = "failed";
     }
@@ -109,7 +121,7 @@ export class ServiceSets {
     this.#state = "written";
     this.#pending.clear();
     this.#checkedGeneration = undefined;
-    return buildCommands("add", [...this.#counts.keys()]);
+    return groupKeys([...this.#counts.keys()]).flatMap(({ set, keys }) => changeKeys("add", OVERLAY_TABLE, set, keys));
   }
 
   /** Updates the elements of an unchanged table. They also depend on keys, such as `project`, that no rule contains. */
@@ -126,9 +138,13 @@ export class ServiceSets {
     for (const map of [this.#owners, this.#counts, this.#pending]) map.clear();
   }
 
-  /** Returns true if the sets in the kernel have other elements. Reads them only after a change of the ruleset. */
-  hasDrift(): boolean {
+  /**
+   * Returns true if the sets in the kernel have other elements. Reads them only after a change of the ruleset, and only
+   * if other programs can change the table.
+   */
+  hasDrift(isProtected: boolean): boolean {
     if (this.#state !== "written") return this.#state !== "unused";
+    if (isProtected) return false;
     const generation = this.#nftables.generation();
     if (generation === this.#checkedGeneration) return false;
     const found = KINDS.flatMap((kind) => this.#read(kind));
@@ -167,10 +183,10 @@ function formatEntry(entry: ServiceEntry): string {
   return `${entry.kind}${entry.ip.family} ${network}${formatIp(entry.ip)}${service}`;
 }
 
-function buildCommands(verb: "add" | "delete", elements: readonly string[]): Command[] {
+function groupKeys(elements: readonly string[]): { readonly set: DirectSet; readonly keys: Values[] }[] {
   const bySet = Map.groupBy(elements, (element) => element.slice(0, element.indexOf(" ")));
   return SPECS.flatMap((set) => {
-    const keys = (bySet.get(set.name) ?? []).map((element) => element.split(" ").slice(1));
-    return changeKeys(verb, OVERLAY_TABLE, set, keys);
+    const keys = bySet.get(set.name)?.map((element) => element.split(" ").slice(1));
+    return keys === undefined ? [] : { set, keys };
   });
 }

@@ -3,6 +3,7 @@ import { NetError } from "../../../lib/error.ts";
 import { encodeByName, encodeElement, encodeSet } from "../../nft/batch.ts";
 import { valueAttribute, verdictAttribute, type Write } from "../../nft/expression.ts";
 import { FIELD_TYPES, type FieldType, parseValue } from "../../nft/fields.ts";
+import type { NftElementsChange } from "../../nft/nftables.ts";
 import { Command, type DirectCommand, formatKey, type Key, type Table } from "./syntax.ts";
 
 // The commands for sets, maps and their elements.
@@ -126,6 +127,17 @@ export function changeKeys(verb: "add" | "delete", table: Table, set: SetSpec, k
     commands.push(new Command<false>(`${verb} element`, table, rest, undefined));
   }
   return commands;
+}
+
+/** For `Nftables.changeElements`, which unlike libnftables does not read the table first. Throws for a prefix. */
+export function toRawKeyChange(verb: "create" | "delete", set: DirectSet, keys: readonly Values[]): NftElementsChange {
+  const types = toFieldTypes(set.key);
+  const elements = keys.map((values) => {
+    const key = parseValue(values.map(String), types)?.toHex();
+    if (key !== undefined) return { key };
+    throw new NetError("invalid", { tried: `change set ${set.name}`, reason: `unsupported key ${values.join(" . ")}` });
+  });
+  return { do: verb, set: set.name, elements };
 }
 
 /**
