@@ -360,6 +360,8 @@ export interface RouteFilter {
   readonly local?: boolean;
   readonly unreachable?: boolean;
   readonly throws?: boolean;
+  /** Omits the routes of one protocol, without the cost of decoding them. */
+  readonly exceptProtocol?: number;
 }
 
 /** Reads the lists that grow with the cluster without blocking. The kernel can be used between the steps. */

@@ -24,12 +24,12 @@ import { decodeLink, encodeLinkDump, encodeLinkGet, type OpenNetns } from "./lin
 import { decodeVlans, encodeVlanDump, type VlanEntry } from "./links/vlan.ts";
 import type { ChangeWatch } from "./netlink/change-watch.ts";
 import { describeOperation, encodeOperation, type ResolvedLink } from "./netlink/encode.ts";
-import { NETLINK_ROUTE, Netlink, type Request } from "./netlink/netlink.ts";
+import { type Message, NETLINK_ROUTE, Netlink, type Request } from "./netlink/netlink.ts";
 import { createNetns, deleteNetns, inNetns, openCurrentNetns, openNetns } from "./netns/netns.ts";
 import type { Nftables } from "./nft/nftables.ts";
 import { decodeAddress, encodeAddressDump } from "./routing/address.ts";
 import { decodeFdb, decodeNeighbor, encodeFdbDump, encodeNeighborDump } from "./routing/neighbor.ts";
-import { decodeRoutes, encodeRouteDump, RT_TABLE_MAIN, routeType } from "./routing/route.ts";
+import { decodeRoutes, encodeRouteDump, RT_TABLE_MAIN, readRouteProtocol, routeType } from "./routing/route.ts";
 import { decodeRule, encodeRuleDump } from "./routing/rule.ts";
 import { linuxFiles } from "./system/file.ts";
 
@@ -266,6 +266,8 @@ class LinuxKernel implements Kernel {
     const selectedLink = dev === undefined ? undefined : this.link(dev);
     if (dev !== undefined && selectedLink === undefined) return [];
     const nameOf = this.createNameLookup(selectedLink);
+    const decode = (message: Message) =>
+      readRouteProtocol(message) === filter.exceptProtocol ? [] : decodeRoutes(message);
     const routes: Route[] = [];
     for (const each of family === undefined ? FAMILIES : [family]) {
       const request = {
@@ -278,7 +280,7 @@ class LinuxKernel implements Kernel {
         route.table === table &&
         routeType(route) === routeType(filter) &&
         (selectedLink === undefined || route.index === selectedLink.index);
-      const found = yield* emptyIfMissing(socket.dumpInSteps(request, decodeRoutes));
+      const found = yield* emptyIfMissing(socket.dumpInSteps(request, decode));
       for (const { index, ...route } of found.flat().filter(isSelected)) {
         const name = index === undefined ? undefined : nameOf(index);
         routes.push(name === undefined ? route : { ...route, dev: name });

@@ -79,7 +79,9 @@ export function selectWithin(pools: readonly Prefix[], ranges: readonly Prefix[]
 
 /** Returns the destinations of the main table's routes, other than those of virtual IPs. */
 export function listRoutedRanges(kernel: Kernel): Prefix[] {
-  return kernel.routes().flatMap(({ dst, dev }) => (dev === VIP_DEVICE ? [] : dst));
+  return kernel
+    .routes({ exceptProtocol: VIP_ROUTE_PROTOCOL })
+    .flatMap(({ dst, dev }) => (dev === VIP_DEVICE ? [] : dst));
 }
 
 /** Returns the prefixes that cover the rest of the pool. Each range must lie within the pool. */

@@ -161,6 +161,10 @@ export function decodeRoutes({ payload }: Message): (Omit<Route, "dev"> & NextHo
   return (multipath === undefined ? single() : decodeMultipath(multipath)).map((hop) => ({ ...common, ...hop }));
 }
 
+export function readRouteProtocol({ payload }: Message): number {
+  return readU8(payload, 5);
+}
+
 function decodeKind(family: number, type: number, protocol: number): RouteKind | undefined {
   if (type === RTN_UNICAST) return {};
   if (isKernelRoute(family, protocol)) return undefined;

@@ -185,6 +185,7 @@ export class FakeKernel implements Kernel {
     if (filter.throws === true) return [];
     const { table = 254, family, dev, local = false, unreachable = false } = filter;
     return [...allRoutes(this.stack)]
+      .filter((route) => route.protocol !== filter.exceptProtocol)
       .filter((route) => route.table === table && route.local === local && (route.link === undefined) === unreachable)
       .filter((route) => family === undefined || route.dst.ip.family === family)
       .filter((route) => dev === undefined || route.link?.name === dev)

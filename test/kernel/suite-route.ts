@@ -124,6 +124,9 @@ export function routeCases(current: () => Fixture): void {
     expect(list({ table: 1000 })).to.deep.equal(["10.9.0.0/24"]);
     expect(list({ table: 43 })).to.deep.equal([]);
     expect(list({ dev: "nothing" })).to.deep.equal([]);
+    const exceptProtocol = kernel.routes({ table: 1000 })[0]?.protocol ?? 0;
+    expect(list({ table: 1000, exceptProtocol })).to.deep.equal([]);
+    expect(list({ table: 1000, exceptProtocol: exceptProtocol + 1 })).to.deep.equal(["10.9.0.0/24"]);
     expect(list({ family: 4 })).to.deep.equal(["10.1.0.0/24"]);
   });
 
