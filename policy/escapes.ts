@@ -3,6 +3,7 @@ import type { Workload } from "../inventory/workload.ts";
 import { formatList } from "../lib/log.ts";
 import type { Policy, Subject } from "./model.ts";
 import { formatSubject, selects } from "./selector.ts";
+import { createSubjectFinder } from "./subject-finder.ts";
 import { describeWorkload } from "./subjects.ts";
 
 /** A policy that selects running workloads on networks where it cannot be enforced. */
@@ -44,8 +45,9 @@ export function describeEscape({ tasks }: Policy, exposures: readonly Subject[])
 /** Audit policies promise no protection. Yields after each policy; see `runSliced`. */
 export function* findEscapes(policies: readonly Policy[], exposures: readonly Subject[]): Generator<void, Escape[]> {
   const escapes: Escape[] = [];
+  const find = createSubjectFinder(exposures);
   for (const policy of policies) {
-    const message = policy.mode === "enforce" ? describeEscape(policy, exposures) : undefined;
+    const message = policy.mode === "enforce" ? describeEscape(policy, find(policy.tasks)) : undefined;
     if (message !== undefined) escapes.push({ policy: policy.name, message });
     yield;
   }

@@ -20,7 +20,7 @@ export interface SubjectDelta {
 export interface SubjectIndexOptions {
   readonly view: Pick<FactView, "snapshot" | "subscribe">;
   readonly clock: Pick<Clock, "schedule" | "scope">;
-  /** The node whose exposures the index keeps. */
+  /** The node whose exposures concern the subscribers. */
   readonly self?: string;
 }
 
@@ -38,9 +38,10 @@ export class SubjectIndex {
   readonly #byAddress = new Map<string, IndexedSubject>();
   readonly #byNode = new IndexedKeys<IndexedSubject>();
   readonly #exposures = new Map<string, readonly Subject[]>();
+  readonly #localExposures = new Map<string, readonly Subject[]>();
   #haveExposuresChanged = false;
   readonly #readers = new Subscribers<[SubjectDelta]>();
-  readonly #loading = Promise.withResolvers<void>();
+  #loading: PromiseWithResolvers<void> | undefined;
   readonly #unsubscribe: () => void;
   /** An update leads from `before` to `#inventory`. Later changes wait, so that the batches agree on the holders. */
   #update: { readonly before: Inventory | undefined; readonly ids: Iterator<string> } | undefined;
@@ -67,9 +68,9 @@ export class SubjectIndex {
     return this.#update === undefined;
   }
 
-  /** Resolves once the index reflects the view that it started with, or is stopped. */
+  /** Resolves once the index reflects the current view, or is stopped. */
   get loaded(): Promise<void> {
-    return this.#loading.promise;
+    return this.#loading?.promise ?? Promise.resolve();
   }
 
   /** Returns the holder of a canonical address. */
@@ -85,9 +86,14 @@ export class SubjectIndex {
     for (const subjects of this.#byWorkload.values()) yield* subjects;
   }
 
-  /** Lists where the local workloads are outside the overlays. Subscribers are notified of changes. */
-  localExposures(): Subject[] {
+  /** Lists where the workloads are outside the overlays. */
+  exposures(): Subject[] {
     return [...this.#exposures.values()].flat();
+  }
+
+  /** Like {@link exposures}, for the local workloads. Subscribers are notified of changes. */
+  localExposures(): Subject[] {
+    return [...this.#localExposures.values()].flat();
   }
 
   /** Yields the tasks that share their node's addresses, which policies cannot control. Scans all tasks. */
@@ -111,7 +117,7 @@ export class SubjectIndex {
   stop(): void {
     this.#unsubscribe();
     this.#cancelBatch?.();
-    this.#loading.resolve();
+    this.#loading?.resolve();
   }
 
   /** Evaluates one batch of workloads, and schedules the next batch if more remain. */
@@ -123,8 +129,10 @@ export class SubjectIndex {
     const wasComplete = this.#isComplete;
     if (this.#update === undefined) {
       this.#isComplete = this.#isViewComplete;
-      this.#loading.resolve();
+      this.#loading?.resolve();
+      this.#loading = undefined;
     } else {
+      this.#loading ??= Promise.withResolvers();
       this.#cancelBatch = this.#options.clock.schedule(0, () => {
         this.#cancelBatch = undefined;
         this.#settle();
@@ -168,11 +176,11 @@ export class SubjectIndex {
   }
 
   #setExposures(id: string, workload: Workload | undefined): void {
-    const exposures = workload !== undefined && workload.node === this.#options.self ? listExposures(workload) : [];
-    if (Bun.deepEquals(exposures, this.#exposures.get(id) ?? [])) return;
-    if (exposures.length === 0) this.#exposures.delete(id);
-    else this.#exposures.set(id, exposures);
-    this.#haveExposuresChanged = true;
+    const exposures = workload === undefined ? [] : listExposures(workload);
+    const local = workload?.node === this.#options.self ? exposures : [];
+    this.#haveExposuresChanged ||= !Bun.deepEquals(local, this.#localExposures.get(id) ?? []);
+    setUnlessEmpty(this.#exposures, id, exposures);
+    setUnlessEmpty(this.#localExposures, id, local);
   }
 
   /** A subject that ends up equal, as after a health check, keeps its object and is not reported. */
@@ -183,8 +191,7 @@ export class SubjectIndex {
       const current = subjects.map((subject) => old.find((each) => Bun.deepEquals(each, subject)) ?? subject);
       removed.push(...old.filter((subject) => !current.includes(subject)));
       added.push(...current.filter((subject) => !old.includes(subject)));
-      if (current.length === 0) this.#byWorkload.delete(id);
-      else this.#byWorkload.set(id, current);
+      setUnlessEmpty(this.#byWorkload, id, current);
     }
     const changes = new Map<string, SubjectDelta["addresses"][number]>();
     for (const before of removed) {
@@ -203,4 +210,9 @@ export class SubjectIndex {
     }
     return [...changes.values()];
   }
+}
+
+function setUnlessEmpty<T>(lists: Map<string, readonly T[]>, key: string, list: readonly T[]): void {
+  if (list.length === 0) lists.delete(key);
+  else lists.set(key, list);
 }

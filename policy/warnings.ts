@@ -1,3 +1,4 @@
+import { memoLast } from "../lib/collections/memo.ts";
 import { EXECUTOR_REMEDY } from "../lib/dcos/mesos-agent-port.ts";
 import { formatList } from "../lib/log.ts";
 import { findClosestMatch } from "../lib/text/nearest.ts";
@@ -10,8 +11,8 @@ import type { ConnectionEnd, Policy, PolicyTest, Selector, Subject } from "./mod
 import { listPeerSelectors } from "./peer-selectors.ts";
 import { formatPortRule, readProbedPort, resolvePort } from "./port.ts";
 import { formatSubject, matchesPeer, RANK, rankSelector, selects } from "./selector.ts";
+import { createSubjectFinder } from "./subject-finder.ts";
 import { listPoliciesForTests } from "./tests.ts";
-import { findVariants } from "./variants.ts";
 
 const MAX_NAMES_SHOWN = 5;
 /** The number of different running tasks per end with which a test is repeated. */
@@ -50,9 +51,10 @@ export interface Executors {
 interface TaskFinder extends Omit<RunningTasks, "workloads"> {
   /** By default, matches as the `tasks` of a policy do. */
   select(selector: Selector, matches?: typeof selects): readonly Subject[];
-  readonly names: ReadonlySet<string>;
+  hasPeer(selector: Selector): boolean;
+  listNames(): ReadonlySet<string>;
   /** Each `SERVICE.GROUP`, with its service. */
-  readonly services: ReadonlyMap<string, string | undefined>;
+  listServices(): ReadonlyMap<string, string | undefined>;
 }
 
 /**
@@ -102,33 +104,30 @@ function* compareWithTasks(
   }
 }
 
-/** Most selectors name a task or a framework, so they need not examine all tasks. */
-function createTaskFinder({ workloads: all, ...rest }: RunningTasks): TaskFinder {
-  const workloads = withoutReplicas(all);
-  const [byName, byFramework] = (["name", "framework"] as const).map((key) => {
-    const groups = new Map<string | undefined, Set<Subject>>();
-    for (const workload of workloads)
-      for (const variant of findVariants(workload)?.all ?? [workload])
-        groups.getOrInsertComputed(variant[key], () => new Set()).add(workload);
-    return ({ [key]: match }: Selector) =>
-      match === undefined || match.negated
-        ? undefined
-        : [...new Set(match.values.flatMap((value) => [...(groups.get(value) ?? [])]))];
-  });
-  const select = (selector: Selector, matches = selects): Subject[] =>
-    (byName?.(selector) ?? byFramework?.(selector) ?? workloads).filter((workload) => matches(selector, workload));
-  const services = new Map(workloads.map((workload) => [formatSubject(workload), workload.service]));
-  return { ...rest, select, services, names: new Set(workloads.flatMap(({ name }) => name ?? [])) };
+function createTaskFinder({ workloads, ...rest }: RunningTasks): TaskFinder {
+  const find = createSubjectFinder(workloads);
+  const keys = new Map<Subject, string>();
+  return {
+    ...rest,
+    select: (selector, matches = selects) =>
+      withoutReplicas(
+        find(selector).filter((each) => matches(selector, each)),
+        keys,
+      ),
+    hasPeer: (selector) => find(selector).some((each) => matchesPeer(selector, each)),
+    listServices: memoLast(() => new Map(workloads.map((workload) => [formatSubject(workload), workload.service]))),
+    listNames: memoLast(() => new Set(workloads.flatMap(({ name }) => name ?? []))),
+  };
 }
 
-/** Keeps one of the workloads that no selector or port name can distinguish. */
-function withoutReplicas(workloads: readonly Subject[]): Subject[] {
+/** Keeps one of the workloads that no selector or port name can distinguish. `keys` is a cache. */
+function withoutReplicas(workloads: readonly Subject[], keys: Map<Subject, string>): Subject[] {
   const keyOf = (subject: Subject): string => {
     const { framework, name, network, groups, labels, origin } = subject;
     const ports = subject.ports.map(({ host: _, ...port }) => port);
     return JSON.stringify([formatSubject(subject), framework, name, network, groups, labels, origin, ports]);
   };
-  return [...new Map(workloads.map((workload) => [keyOf(workload), workload])).values()];
+  return [...new Map(workloads.map((workload) => [keys.getOrInsertComputed(workload, keyOf), workload])).values()];
 }
 
 function* reviewSubject(policy: Policy, tasks: TaskFinder): Generator<string> {
@@ -196,18 +195,19 @@ function reviewLabels(selector: Selector): string | undefined {
 }
 
 function reviewPeer(selector: Selector, tasks: TaskFinder): string | undefined {
-  const { select, hostMode } = tasks;
+  const { hostMode } = tasks;
   const isEveryTask = Object.keys(selector).length === 0;
   const onHost = isEveryTask ? [] : hostMode.filter((task) => matchesPeer(selector, task));
   if (onHost.length > 0) {
     return `tasks in host mode count as their node, so only the peer "nodes" matches them: ${listNames(onHost)}`;
   }
-  if (isEveryTask || select(selector, matchesPeer).length > 0) return undefined;
+  if (isEveryTask || tasks.hasPeer(selector)) return undefined;
   return describeUnmatched(selector, tasks);
 }
 
 /** A policy uses a task's discovery name, which frameworks derive from the task's name with other delimiters. */
-function describeUnmatched(selector: Selector, { names, services }: TaskFinder): string {
+function describeUnmatched(selector: Selector, tasks: TaskFinder): string {
+  const [names, services] = [tasks.listNames(), tasks.listServices()];
   const unmatched = `${formatSelector(selector)} matches no running task`;
   const [wanted] = selector.service?.negated === false ? selector.service.values : [];
   if (wanted !== undefined && !services.has(wanted)) {

@@ -7,16 +7,16 @@ import { formatIp } from "../../lib/address.ts";
 import { DEFAULT_MESOS_AGENT_PORT, findMesosAgentPort } from "../../lib/dcos/mesos-agent-port.ts";
 import { NetError } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
-import { forEachSliced, runSliced } from "../../lib/scheduling/time-slice.ts";
+import { runSliced } from "../../lib/scheduling/time-slice.ts";
 import type { Services } from "../../lib/services.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import { formatCount } from "../../lib/text/count.ts";
 import type { ChangedPolicy, PolicyChangeBody, PolicyRequest, PolicyReview } from "../api/policies.ts";
 import { diffPolicy, unknownPolicyError } from "../change.ts";
 import { parsePolicy } from "../document.ts";
-import { ESCAPE_REMEDY, type Escape, findEscapes, formatEscape, listExposures } from "../escapes.ts";
+import { ESCAPE_REMEDY, type Escape, findEscapes, formatEscape } from "../escapes.ts";
 import { PolicyError } from "../fields.ts";
-import type { Policy, Subject } from "../model.ts";
+import type { Policy } from "../model.ts";
 import type { IndexedSubject } from "../subjects.ts";
 import { runTests, type TestResult, type TestTopology } from "../tests.ts";
 import { type Executors, findWarnings } from "../warnings.ts";
@@ -96,21 +96,18 @@ export async function reviewPolicies(
   const cluster = source.current()?.cluster;
   const tests = await run(runTests(all, toTopology(cluster, config)));
   const overlays = new Set(cluster?.overlays.map(({ name }) => name));
-  const exposures: Subject[] = [];
-  const { inventory } = source.facts.view.snapshot();
-  await forEachSliced(inventory.values(), (workload) => void exposures.push(...listExposures(workload)));
-  const escapes = await run(findEscapes(all, exposures));
-  const warnings = await workloads.use((index) => {
-    const indexed = [...index.all()];
+  return workloads.use(async (index) => {
+    const [indexed, exposures] = [[...index.all()], index.exposures()];
+    const escapes = await run(findEscapes(all, exposures));
     const executors = describeExecutors(source, config, indexed);
     const running = { workloads: indexed, hostMode: [...index.hostModeTasks()], exposures, overlays, executors };
     const until = Math.min(deadline, clock.monotonic() + WARNINGS_LIMIT_MS);
-    return runSliced(
+    const warnings = await runSliced(
       findWarnings(reviewed, all, running, () => clock.monotonic() > until),
       clock,
     );
+    return { tests, warnings, ...(escapes.length > 0 && { escapes }) };
   });
-  return { tests, warnings, ...(escapes.length > 0 && { escapes }) };
 }
 
 /** Assumes that all nodes have this node's Mesos port and `mesos_agent_access`. */
@@ -212,7 +209,8 @@ function requirePassed(tests: readonly TestResult[]): void {
 
 /** A workload that escapes one policy must not keep the others from being changed. */
 function requireEnforceable(escapes: readonly Escape[], applied: readonly Policy[]): void {
-  const first = escapes.find(({ policy }) => applied.some(({ name }) => name === policy));
+  const names = new Set(applied.map(({ name }) => name));
+  const first = escapes.find(({ policy }) => names.has(policy));
   if (first === undefined) return;
   const remedy = `${ESCAPE_REMEDY}; nothing was changed`;
   throw new NetError("conflict", { tried: TRIED, reason: formatEscape(first), remedy });

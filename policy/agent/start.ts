@@ -23,6 +23,7 @@ import type { CheckBody, CheckQuery } from "../api/policy-check.ts";
 import { toDocument } from "../format.ts";
 import type { Policy, PolicySet } from "../model.ts";
 import { selects } from "../selector.ts";
+import { createSubjectFinder } from "../subject-finder.ts";
 import type { SubjectIndex } from "../subject-index.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
 import { PolicyAudit } from "./audit/audit.ts";
@@ -104,9 +105,10 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     const enforcement = this.enforcement();
     const stored = this.#requirePolicies();
     const workloads = stored.length === 0 ? [] : await this.workloads.use((index) => [...index.all()]);
+    const find = createSubjectFinder(workloads);
     const policies: PolicyListBody["policies"][number][] = [];
     await forEachSliced(stored, (policy) => {
-      const selected = workloads.filter((workload) => selects(policy.tasks, workload)).length;
+      const selected = find(policy.tasks).filter((workload) => selects(policy.tasks, workload)).length;
       policies.push({ document: toDocument(policy), selected });
     });
     return { ...enforcement, policies };

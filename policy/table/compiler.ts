@@ -132,12 +132,12 @@ export class TableCompiler {
     this.#proxyEntries = entries;
   }
 
-  /** Returns the nodes whose addresses changed. */
+  /** Returns the nodes whose own addresses changed. A new network gives every node a gateway, but moves no workload. */
   #updateNodes(before: CompilerInput["nodes"], after: CompilerInput["nodes"]): Set<string> {
     const changed = new Set([...before.keys(), ...after.keys()].filter((id) => before.get(id) !== after.get(id)));
     for (const id of changed)
       this.#contents.replaceEntries(buildNodeEntries(before.get(id)), buildNodeEntries(after.get(id)));
-    return changed;
+    return new Set(changed.values().filter((id) => !Bun.deepEquals(before.get(id)?.own, after.get(id)?.own)));
   }
 
   *#removeWorkloads(current: ReadonlySet<Subject>, hasMoved: (member: Member) => boolean): Generator<void, void> {

@@ -38,6 +38,6 @@ export function listSelectorTerms(selector: Selector): string[] {
 }
 
 /** Uses the text before the first dot, which a service shares with every value that matches it. */
-function toServiceTerm(text: string): string {
+export function toServiceTerm(text: string): string {
   return `service=${text.split(".", 1)[0]}`;
 }

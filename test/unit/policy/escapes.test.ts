@@ -48,6 +48,17 @@ describe("escapes from a policy", () => {
     expect(await listEscaped(ON_BOTH, { tasks: { name: "db", network: "dcos" } })).to.deep.equal([]);
   });
 
+  it("of other nodes are in the index once it has caught up with a large change", async () => {
+    const [view, clock] = [createView(), fakeClock()];
+    const index = new SubjectIndex({ view, clock, self: "b" });
+    const facts = Array.from({ length: 1200 }, (_, number) => task({ id: `db${number}`, mode: "host" }));
+    view.apply(facts.map((fact) => ({ type: "put", fact })));
+    const counted = index.loaded.then(() => [index.exposures().length, index.localExposures().length]);
+    await Promise.resolve();
+    await clock.advance(1);
+    expect(await counted).to.deep.equal([facts.length, 0]);
+  });
+
   it("wake the reconciler of the container's node, although no address changes", () => {
     const view = createView(ON_OVERLAY);
     const seen = ["a", "b"].map((self) => {

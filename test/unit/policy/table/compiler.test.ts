@@ -58,6 +58,18 @@ function applyChange(objects: Set<string>, change: TableChange): Set<string> {
 }
 
 describe("the policy compiler", () => {
+  it("compiles no workload again when the nodes get the gateways of a new network", () => {
+    const policies = [parsePolicy({ name: "all", tasks: {}, ingress: [] })];
+    const nodes = new Map([...NODES].map(([id, node], at) => [id, { ...node, gateways: [parseIp(`12.0.${at}.1`)] }]));
+    const countSteps = (count: number): number => {
+      const workloads = Array.from({ length: count }, (_, index) => workload(index + 1, `n${1 + (index % 2)}`, {}));
+      const compiler = new TableCompiler(SITE);
+      compile(compiler, { policies, workloads, nodes: NODES });
+      return [...compiler.update({ policies, workloads, nodes }, SITES[1])].length;
+    };
+    expect(countSteps(100)).to.equal(countSteps(10));
+  });
+
   const db = parsePolicy({ name: "db", tasks: { name: "db" }, ingress: [{ from: [{ name: "web" }] }] });
   const web = parsePolicy({ name: "web", tasks: { name: "web" }, egress: [{ to: [{ name: "db" }] }] });
   const input = {
