@@ -1,6 +1,6 @@
 import type { OverlayPrefix } from "../inventory/merged/site.ts";
 import { type AddressPath, findSource, type Task, type TaskAddress } from "../inventory/task.ts";
-import { contains, formatIp, type Prefix, parseIp, parsePrefix, tryParseIp } from "../lib/address.ts";
+import { contains, formatIp, parseIp, parsePrefix, tryParseIp } from "../lib/address.ts";
 import { memoWeak } from "../lib/collections/memo.ts";
 import type { AssignmentBody } from "./kinds/assignment.ts";
 import type { NodeBody } from "./kinds/node.ts";
@@ -19,7 +19,7 @@ export interface Viewpoint extends ReachSettings {
   readonly addresses: readonly string[];
   /** The addresses of its interfaces outside the overlays, with prefix lengths. */
   readonly interfaces: readonly string[];
-  readonly overlays: readonly Prefix[];
+  readonly overlays: readonly OverlayPrefix[];
   /** The node's tunnel addresses. Empty if it has no overlays. */
   readonly tunnel: readonly string[];
 }
@@ -45,7 +45,7 @@ export function buildViewpoint(
   assignment: AssignmentBody | undefined,
   settings: ReachSettings,
 ): Viewpoint {
-  const overlays = assignment === undefined ? [] : listOverlayPrefixes(assignment).map(({ prefix }) => prefix);
+  const overlays = assignment === undefined ? [] : listOverlayPrefixes(assignment);
   const { addresses, reserved } = node;
   const tunnel = listTunnelAddresses(assignment);
   return { addresses, interfaces: reserved?.interfaces ?? [], overlays, tunnel, ...settings };
@@ -111,7 +111,7 @@ export function needsTunnel({ addresses }: Task, from: Viewpoint): boolean {
 
 function isOnOverlay({ address }: TaskAddress, { overlays }: Viewpoint): boolean {
   const ip = parseIp(address);
-  return overlays.some((range) => contains(range, ip));
+  return overlays.some(({ prefix }) => contains(prefix, ip));
 }
 
 /** Returns undefined if nothing suggests that the address is confined to its host. */

@@ -1,7 +1,7 @@
 import { type ClaimOptions, Ownership, type OwnershipReader } from "../inventory/claims/ownership.ts";
 import { MergedInventory } from "../inventory/merged/inventory.ts";
 import { Registrations } from "../inventory/merged/registrations.ts";
-import type { OverlayPrefix } from "../inventory/merged/site.ts";
+import { createOverlayChangeTest, type OverlayPrefix } from "../inventory/merged/site.ts";
 import type { HostState } from "../inventory/reachable.ts";
 import type { Report } from "../inventory/report-order.ts";
 import type { RegisteredTask, Task } from "../inventory/task.ts";
@@ -347,9 +347,19 @@ export class FactView {
     if (this.#self === undefined) return;
     const node = this.#nodes.shown.get(this.#self)?.fact.body;
     const viewpoint = node && buildViewpoint(node, this.#assignmentOf(this.#self), this.#reach);
-    if (Bun.deepEquals(viewpoint, this.#viewpoint)) return;
+    const before = this.#viewpoint;
+    if (Bun.deepEquals(viewpoint, before)) return;
     this.#viewpoint = viewpoint;
-    this.#workloads.touchAll();
+    if (before && viewpoint && Bun.deepEquals({ ...before, overlays: [] }, { ...viewpoint, overlays: [] }))
+      this.#touchTasksAt(createOverlayChangeTest(before.overlays, viewpoint.overlays));
+    else this.#workloads.touchAll();
+  }
+
+  #touchTasksAt(matches: (address: string) => boolean): void {
+    const hasAddress = ({ addresses }: Task): boolean => addresses.some(({ address }) => matches(address));
+    for (const owner of this.#owned.buckets())
+      for (const { key, body } of this.ownedBy(owner, "workload"))
+        if (body.tasks.some(hasAddress)) this.#workloads.touch(key);
   }
 
   /** The tunnel carries a node's addresses only while the node has an assignment. */

@@ -64,6 +64,9 @@ export interface WorkloadAddress {
   readonly scope: "overlay" | "routed" | "node";
 }
 
+/** The fields that select the workloads of a listing. */
+export type WorkloadSummary = Pick<Workload, "id" | "runtime" | "group" | "state" | "reachable">;
+
 /**
  * The cluster's workloads at one moment. It is immutable, and builds each workload on demand, so compare workloads by
  * ID or by value.
@@ -76,6 +79,8 @@ export interface Inventory {
   values(): Generator<Workload>;
   /** Like `values`, but several times faster. */
   names(): Generator<WorkloadNames>;
+  /** Faster still, for a listing that builds only the workloads of one page. */
+  summaries(): Generator<WorkloadSummary>;
   /** Visits only the workloads that have a `container` or no task, without the cost of the others. */
   containers(): Generator<Workload>;
   /** Returns the workload to which this node's packets for a canonical address go. */

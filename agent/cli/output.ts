@@ -10,6 +10,8 @@ export { type Cell, type Fields, fields, type Line, table, verdict } from "./lin
 export interface Output {
   /** Writes a line of the result to standard output. */
   line(text: string): void;
+  /** Writes several lines at once. By default, each goes to `line`. */
+  readonly lines?: (texts: readonly string[]) => void;
   /** Writes progress or a warning to standard error. */
   note(text: string): void;
   /** Returns true once the output is closed, so that a command that only prints can stop early. */
@@ -63,6 +65,7 @@ export function hasLostOutput(): boolean {
 
 export const terminal: Output = {
   line: (text) => void process.stdout.write(`${text}\n`),
+  lines: (texts) => void (texts.length > 0 && process.stdout.write(`${texts.join("\n")}\n`)),
   note: (text) => void process.stderr.write(`${text}\n`),
   isClosed: () => writeError !== undefined,
   columns: () => process.stdout.columns || undefined,
@@ -78,6 +81,7 @@ export function show<T>(out: Output, json: boolean, value: T, lines: (value: T) 
 export function print(out: Output, lines: readonly Line[]): void {
   const columns = out.columns?.();
   const hasColor = out.hasColor?.() === true;
-  for (const line of columns === undefined ? renderPlain(lines) : renderTerminal(lines, { columns, hasColor }))
-    out.line(line);
+  const texts = columns === undefined ? renderPlain(lines) : renderTerminal(lines, { columns, hasColor });
+  if (out.lines !== undefined) out.lines(texts);
+  else for (const text of texts) out.line(text);
 }

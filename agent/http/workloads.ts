@@ -3,8 +3,16 @@ import type { Snapshot } from "../../facts/view.ts";
 import { findService, matchWorkloads } from "../../inventory/find.ts";
 import { isReachable } from "../../inventory/reachable.ts";
 import { listNamespaces } from "../../inventory/task-names.ts";
-import { type Exclusion, findExclusion, type Workload } from "../../inventory/workload.ts";
+import {
+  type Exclusion,
+  findExclusion,
+  type Inventory,
+  type Workload,
+  type WorkloadSummary,
+} from "../../inventory/workload.ts";
+import { memoWeak } from "../../lib/collections/memo.ts";
 import { NetError } from "../../lib/error.ts";
+import { compareText } from "../../lib/text/compare.ts";
 import { type PageRequest, paginate, readPage } from "./page.ts";
 import { readChoice, readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
@@ -60,6 +68,9 @@ export interface WorkloadPage<Entry = WorkloadEntry> {
 
 const LIST_KEYS = ["name", "node", "group", "runtime", "network", "all", "limit", "after"] as const;
 
+/** The pages of one listing share this work. */
+const sortSummaries = memoWeak((inventory: Inventory): readonly WorkloadSummary[] => sortById(inventory.summaries()));
+
 /** Returns a page of workloads, sorted by ID. Unreachable and ended workloads are listed only with `all=true`. */
 export function buildWorkloadPage(state: ApiState, query: URLSearchParams): WorkloadPage {
   const { name, node, group, runtime, network, all, limit, after } = readQuery(query, LIST_KEYS);
@@ -67,18 +78,27 @@ export function buildWorkloadPage(state: ApiState, query: URLSearchParams): Work
   const page = readPage(limit, after);
   const snapshot = state.facts();
   const { inventory, nodes } = snapshot;
-  const matches = (workload: Workload): boolean =>
-    (listsAll || workload.state !== "terminal") &&
+  const build = ({ id }: WorkloadSummary): Workload[] => [inventory.get(id) ?? []].flat();
+  const isPlaced = (workload: Workload): boolean =>
     (node === undefined || isOnNode(workload, node, nodes)) &&
-    (group === undefined || group === workload.group) &&
-    (runtime === undefined || runtime === workload.runtime) &&
     (network === undefined || isOnNetwork(workload, network));
-  const named = name === undefined ? inventory.values() : matchWorkloads(inventory, name).values();
-  const { listed = [], omitted = [] } = Object.groupBy(named.filter(matches), (workload) =>
-    listsAll || isReachable(workload) ? "listed" : "omitted",
+  const matches = (each: WorkloadSummary): boolean =>
+    (listsAll || each.state !== "terminal") &&
+    (group === undefined || group === each.group) &&
+    (runtime === undefined || runtime === each.runtime) &&
+    ((node ?? network) === undefined || build(each).some(isPlaced));
+  const named: readonly WorkloadSummary[] =
+    name === undefined ? sortSummaries(inventory) : sortById(matchWorkloads(inventory, name));
+  const { listed = [], omitted = [] } = Object.groupBy(named.filter(matches), (each) =>
+    listsAll || isReachable(each) ? "listed" : "omitted",
   );
-  const omittedNodes = [...new Set(omitted.map(({ nodeName }) => nodeName))].sort();
-  return { ...toPage(listed, page, createEntryBuilder(snapshot)), ...(omitted.length > 0 && { omittedNodes }) };
+  const omittedNodes = [...new Set(omitted.flatMap(build).map(({ nodeName }) => nodeName))].sort();
+  const toEntry = createEntryBuilder(snapshot);
+  const describe = ({ id }: WorkloadSummary): WorkloadEntry | undefined => {
+    const workload = inventory.get(id);
+    return workload && toEntry(workload);
+  };
+  return { ...toPage(listed, page, describe), ...(omitted.length > 0 && { omittedNodes }) };
 }
 
 /** Returns a page of the replicas that the parameter `name` selects. Throws like `findService`. */
@@ -93,23 +113,30 @@ export function buildServicePage<Entry>(
   const self = state.self.id;
   const replicas = findService(state.facts().inventory, name);
   const toEntry = createEntryBuilder(state.facts());
-  return toPage(replicas, page, (workload) => describe(toFoundWorkload(workload, toEntry(workload), self), workload));
+  return toPage(sortById(replicas), page, (workload) =>
+    describe(toFoundWorkload(workload, toEntry(workload), self), workload),
+  );
 }
 
+function sortById<Item extends Pick<Workload, "id">>(items: Iterable<Item>): Item[] {
+  return [...items].sort((a, b) => compareText(a.id, b.id));
+}
+
+/** The items must be sorted by ID. */
 function toPage<Item extends Pick<Workload, "id">, Entry>(
-  items: Iterable<Item>,
+  items: readonly Item[],
   page: PageRequest,
-  describe: (item: Item) => Entry,
+  describe: (item: Item) => Entry | undefined,
 ): WorkloadPage<Entry> {
-  const byId = new Map(Array.from(items, (item) => [item.id, item]));
   // A description can be expensive, so it is built only for this page and for the entry that shows whether more follow.
-  const ids = [...byId.keys()].filter((id) => id > page.after).sort();
+  const following = items.filter(({ id }) => id > page.after);
+  const byId = new Map(following.slice(0, page.limit + 1).map((item) => [item.id, item]));
   const find = (id: string): Entry | undefined => {
     const item = byId.get(id);
     return item && describe(item);
   };
-  const { entries, next } = paginate(ids.slice(0, page.limit + 1), find, page);
-  return { total: byId.size, workloads: entries, ...(next !== undefined && { next }) };
+  const { entries, next } = paginate([...byId.keys()], find, page);
+  return { total: items.length, workloads: entries, ...(next !== undefined && { next }) };
 }
 
 function isOnNode({ node, nodeName, tasks }: Workload, word: string, nodes: Snapshot["nodes"]): boolean {

@@ -6,10 +6,17 @@ import { chooseHolder } from "../holder.ts";
 import { nameTask } from "../local/names.ts";
 import { listRecordAddresses, type WorkloadReport } from "../record.ts";
 import type { RegisteredTask, TaskPort } from "../task.ts";
-import type { Inventory, Workload, WorkloadNames } from "../workload.ts";
+import type { Inventory, Workload, WorkloadNames, WorkloadSummary } from "../workload.ts";
 import { Registrations } from "./registrations.ts";
-import { createHostIndexer, findOverlay, listHostKeys, type NodeTable, type Site } from "./site.ts";
-import { addHostPorts, findNode, readNames, selectHostPorts, translate } from "./translate.ts";
+import {
+  createHostIndexer,
+  createOverlayChangeTest,
+  findOverlay,
+  listHostKeys,
+  type NodeTable,
+  type Site,
+} from "./site.ts";
+import { addHostPorts, findNode, readNames, selectHostPorts, summarize, translate } from "./translate.ts";
 
 type Reports = TrieMap<WorkloadReport>;
 type NodeEntry = NonNullable<ReturnType<NodeTable["get"]>>;
@@ -85,6 +92,7 @@ export class MergedInventory implements Inventory {
       if (ids.size <= MAX_STEP_SIZE) for (const id of listOnNode(fact.key, listHostKeys(fact))) ids.add(id);
     const next = new MergedInventory(reports, containers, { ...this.#site, overlays, nodes }, tasks);
     next.#addressIndex = addresses;
+    for (const id of next.#listRelocated(this)) if (ids.size <= MAX_STEP_SIZE) ids.add(id);
     if (ids.size <= MAX_STEP_SIZE) next.#step = { from: this.#site, ids };
     return next;
   }
@@ -100,6 +108,10 @@ export class MergedInventory implements Inventory {
 
   *names(): Generator<WorkloadNames> {
     for (const report of this.#reports.values()) yield readNames(report, this.#tasks.of(report));
+  }
+
+  *summaries(): Generator<WorkloadSummary> {
+    for (const report of this.#reports.values()) yield summarize(report);
   }
 
   *containers(): Generator<Workload> {
@@ -132,10 +144,9 @@ export class MergedInventory implements Inventory {
 
   since(before: Inventory): ReadonlySet<string> {
     if (!(before instanceof MergedInventory)) throw new Error("the inventories come from different views");
-    if (before.#site.overlays !== this.#site.overlays)
-      return new Set([...before.#reports.keys(), ...this.#reports.keys()]);
     if (this.#step?.from === before.#site) return this.#step.ids;
-    return new Set([...this.#reports.since(before.#reports).map(({ key }) => key), ...this.#listMoved(before)]);
+    const changed = this.#reports.since(before.#reports).map(({ key }) => key);
+    return new Set([...changed, ...this.#listMoved(before), ...this.#listRelocated(before)]);
   }
 
   containersSince(before: Inventory): string[] {
@@ -180,6 +191,13 @@ export class MergedInventory implements Inventory {
       .values()
       .reduce((index, report) => reindex(index, report.key, undefined, report), TrieIndex.EMPTY);
     return this.#addressIndex;
+  }
+
+  /** Yields the workloads with an address that belongs to another overlay now. This method scans all records. */
+  *#listRelocated(before: MergedInventory): Generator<string> {
+    if (this.#site.overlays === before.#site.overlays) return;
+    const hasChanged = createOverlayChangeTest(before.#site.overlays, this.#site.overlays);
+    for (const { key, body } of this.#reports.values()) if (listRecordAddresses(body).some(hasChanged)) yield key;
   }
 
   /** Yields the workloads whose node has another ID or name now. This method scans all records. */

@@ -1,4 +1,4 @@
-import { contains, type Prefix, parseIp } from "../../lib/address.ts";
+import { contains, formatPrefix, type Prefix, parseIp } from "../../lib/address.ts";
 import { memoWeak } from "../../lib/collections/memo.ts";
 import { TrieMap } from "../../lib/collections/trie.ts";
 import { TrieIndex } from "../../lib/collections/trie-index.ts";
@@ -37,6 +37,20 @@ export function findOverlay({ overlays }: Site, address: string): string | undef
   if (overlays.length === 0) return undefined;
   const ip = parseIp(address);
   return overlays.find(({ prefix }) => contains(prefix, ip))?.name;
+}
+
+/** Returns a test for the addresses whose overlay can differ between two lists of ranges. */
+export function createOverlayChangeTest(
+  before: readonly OverlayPrefix[],
+  after: readonly OverlayPrefix[],
+): (address: string) => boolean {
+  const describe = ({ name, prefix }: OverlayPrefix): string => `${name} ${formatPrefix(prefix)}`;
+  const differing = new Set(before.map(describe)).symmetricDifference(new Set(after.map(describe)));
+  const changed = [...before, ...after].filter((each) => differing.has(describe(each)));
+  return (address) => {
+    const ip = parseIp(address);
+    return changed.some(({ prefix }) => contains(prefix, ip));
+  };
 }
 
 /** Derives each index from the previous one, on demand, because only the reports of Mesos masters need it. */

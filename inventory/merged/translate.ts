@@ -2,7 +2,7 @@ import { memoLast } from "../../lib/collections/memo.ts";
 import { isReachable, markUnreachable } from "../reachable.ts";
 import { type HostPortRange, kindOf, listTaskAddresses, type WorkloadRecord, type WorkloadReport } from "../record.ts";
 import { buildTaskPort, discoveryName, type RegisteredTask, type TaskPort } from "../task.ts";
-import type { Workload, WorkloadAddress, WorkloadNames } from "../workload.ts";
+import type { Workload, WorkloadAddress, WorkloadNames, WorkloadSummary } from "../workload.ts";
 import { findNodeAt, findOverlay, type Site } from "./site.ts";
 
 const NONE: readonly never[] = [];
@@ -35,7 +35,7 @@ export function translate(report: WorkloadReport, tasks: readonly RegisteredTask
     networkGroups: groups,
     omittedLabels: omitted,
     ignored,
-    state: task?.state ?? "running",
+    state: readState(body),
     health: task?.health ?? container?.health ?? "unknown",
     since: task?.at ? task.at / 1000 : report.observedAt,
     pod: task?.executor && `${task.agent.id}/${task.framework.id}/${task.executor}`,
@@ -45,6 +45,16 @@ export function translate(report: WorkloadReport, tasks: readonly RegisteredTask
   const flagged = isReachable(report) ? workload : markUnreachable(workload);
   const ranges = body.hostPorts?.flatMap((each) => each.ranges);
   return ranges === undefined ? flagged : deferHostPorts(flagged, ranges);
+}
+
+export function summarize(report: WorkloadReport): WorkloadSummary {
+  const { key: id, body } = report;
+  const summary = { id, runtime: body.names.runtime, group: body.names.group, state: readState(body) };
+  return isReachable(report) ? summary : { ...summary, reachable: false };
+}
+
+function readState({ tasks }: WorkloadRecord): Workload["state"] {
+  return tasks[0]?.state ?? "running";
 }
 
 export function readNames({ key: id, body }: WorkloadReport, tasks: readonly RegisteredTask[]): WorkloadNames {

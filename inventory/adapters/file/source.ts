@@ -106,7 +106,7 @@ export class FileSource implements Source {
   #scan(): void {
     this.#watchDirectory();
     const names = this.#listFiles();
-    for (const name of this.#fileStats.keys()) if (!names.includes(name)) this.#forget(name);
+    for (const name of new Set(this.#fileStats.keys()).difference(new Set(names))) this.#forget(name);
     for (const name of names) this.#readIfChanged(name);
     this.#problems.clear("directory");
     this.#report();

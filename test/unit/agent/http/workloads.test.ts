@@ -37,6 +37,14 @@ describe("the workload routes", () => {
     expect(list({ limit: "6" }).next).to.equal(undefined);
   });
 
+  it("build only the workloads of the page, and one that shows whether more follow", () => {
+    const { inventory } = sample().state.facts();
+    const [get, built] = [inventory.get.bind(inventory), [] as string[]];
+    inventory.values = () => expect.fail("built every workload");
+    inventory.get = (id) => (built.push(id) > 0 ? get(id) : undefined);
+    expect([list({ limit: "2" }).total, built.length]).to.deep.equal([6, 3]);
+  });
+
   it("list an ended workload only on request", () => {
     sample().learn(taskFact("m1", sampleTask({ id: "app.0", state: "terminal" })));
     expect([list({}).total, list({ all: "true" }).total]).to.deep.equal([6, 7]);

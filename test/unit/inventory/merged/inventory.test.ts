@@ -208,6 +208,35 @@ describe("the inventory", () => {
     expect([...view.snapshot().inventory.since(before)]).to.deep.equal([MESOS.key]);
   });
 
+  it("reports only the workloads in the range of a new or removed overlay", () => {
+    const inside = taskFact("n2", sampleTask({ id: "inside", addresses: [{ address: "10.64.2.2" }] }));
+    const view = viewWith(MESOS, inside);
+    const assignment = assignmentFact("n1", "n1", 1);
+    const added = assignment.body.overlays.map((each) => ({
+      ...each,
+      name: "shop",
+      range: { subnet: "10.64.0.0/16", prefix: 24 },
+      subnet: "10.64.1.0/24",
+    }));
+    const extended = { ...assignment, body: { ...assignment.body, overlays: [...assignment.body.overlays, ...added] } };
+    const inventories = [assignment, extended, assignment, extended].map((fact) => {
+      view.apply([{ type: "put", fact }]);
+      return view.snapshot().inventory;
+    });
+    const [first, second, third, fourth] = inventories as [Inventory, Inventory, Inventory, Inventory];
+    expect([second.since(first), third.since(second), fourth.since(first)].map((ids) => [...ids])).to.deep.equal([
+      [inside.key],
+      [inside.key],
+      [inside.key],
+    ]);
+    expect(inventories.map((each) => each.get(inside.key)?.addresses[0]?.scope)).to.deep.equal([
+      "routed",
+      "overlay",
+      "routed",
+      "overlay",
+    ]);
+  });
+
   it("reports the workloads of a new node without reading the other tasks", () => {
     const agent = { id: "S3", addresses: ["10.0.0.3"] };
     const reported = taskFact("n1", sampleTask({ id: "early", observer: "master", agent }));
