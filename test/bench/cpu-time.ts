@@ -8,14 +8,27 @@ export function readCpuNs(pid: number): number {
   return readdirSync(threads).reduce((total, id) => total + readThread(id), 0);
 }
 
-const CLOCK_PROCESS_CPUTIME_ID = 2;
+const CPUCLOCK_SCHED = 2;
 const TIME = new BigUint64Array(2);
 const TIME_BYTES = new Uint8Array(TIME.buffer);
+const MS_PER_TICK = 10;
 
-/** Returns this process's CPU time in seconds. Unlike `process.cpuUsage`, it advances between ticks. */
+/** Returns the CPU time of a process and its ended threads, in milliseconds. Unlike /proc, it advances between ticks. */
+export function readProcessCpuMs(pid: number): number {
+  // The ID of a process's clock, as clock_getcpuclockid(3) computes it.
+  systemCall("read the CPU time", "clock_gettime", (~pid << 3) | CPUCLOCK_SCHED, TIME_BYTES);
+  return Number(TIME[0]) * 1e3 + Number(TIME[1]) / 1e6;
+}
+
+/** Returns the CPU time of the children that a process has waited for, in milliseconds. */
+export function readChildrenCpuMs(pid: number): number {
+  const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
+  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+  return (Number(fields[13]) + Number(fields[14])) * MS_PER_TICK;
+}
+
 function readOwnCpuSeconds(): number {
-  systemCall("read the CPU time", "clock_gettime", CLOCK_PROCESS_CPUTIME_ID, TIME_BYTES);
-  return Number(TIME[0]) + Number(TIME[1]) / 1e9;
+  return readProcessCpuMs(process.pid) / 1e3;
 }
 
 /**

@@ -12,6 +12,7 @@ import { DOCKER, DOCKER_NEWER } from "../bench/docker.ts";
 import { ENCRYPTION, ENCRYPTION_CPU } from "../bench/encryption.ts";
 import { ENGINE_FAILOVER } from "../bench/engine-failover.ts";
 import { FAILOVER } from "../bench/failover.ts";
+import { GROWTH } from "../bench/growth/growth.ts";
 import { IDLE } from "../bench/idle.ts";
 import { L7, L7_THROUGHPUT } from "../bench/l7.ts";
 import { L7_ROLLING } from "../bench/l7-rolling.ts";
@@ -74,6 +75,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   AGENT,
   SCALE,
   LOAD,
+  GROWTH,
   DNS_LOCAL,
   VIP_EVENT,
   VIP_ROUNDS,

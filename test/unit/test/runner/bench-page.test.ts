@@ -85,7 +85,7 @@ describe("the benchmark results page", () => {
       ([, list = ""]) => list.split(" "),
     );
     const bench = readFileSync(new URL("../../../runner/bench.ts", import.meta.url), "utf8");
-    const tests = [...new Bun.Glob("test/bench/*.ts").scanSync(`${import.meta.dir}/../../../..`)]
+    const tests = [...new Bun.Glob("test/bench/**/*.ts").scanSync(`${import.meta.dir}/../../../..`)]
       .map((path) => readFileSync(`${import.meta.dir}/../../../../${path}`, "utf8"))
       .join("\n");
     expect(names.filter((name) => !`${bench}${tests}`.includes(`"${name}"`))).to.deep.equal([]);
