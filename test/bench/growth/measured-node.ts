@@ -23,6 +23,12 @@ const NODES_FILE = `${DIRECTORY}/nodes.json`;
 const ECHO = `table ip peers { chain echo { type nat hook output priority -100
   ip daddr ${VTEP_SUBNET} icmp type echo-request dnat to ${ADDRESS}; }; }`;
 
+interface CommandResult {
+  readonly status: number;
+  readonly output: string;
+  readonly errors: string;
+}
+
 /** One real agent with HAProxy, in a benchmark host. Each method returns once its change has taken effect. */
 export class MeasuredNode {
   readonly #executable: string;
@@ -66,11 +72,16 @@ export class MeasuredNode {
 
   /** Runs a command. Throws if it fails. */
   async run(words: readonly string[], input = ""): Promise<void> {
+    const { status, output, errors } = await this.attempt(words, input);
+    if (status !== 0) throw new Error(`dcos-net ${words.join(" ")} exited ${status}: ${errors}${output.slice(-2000)}`);
+  }
+
+  async attempt(words: readonly string[], input = ""): Promise<CommandResult> {
     const child = Bun.spawn([this.#executable, "--config", `${DIRECTORY}/config.json`, ...words], {
       stdio: [new Blob([input]), "pipe", "pipe"],
     });
     const [output, errors, status] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
-    if (status !== 0) throw new Error(`dcos-net ${words.join(" ")} exited ${status}: ${errors}${output.slice(-2000)}`);
+    return { status, output, errors };
   }
 
   /** Installs a task file, and waits for the last task's name, virtual IP and hostname. */
@@ -149,7 +160,7 @@ function writeNodesFile(count: number): void {
     name: `n${n}`,
     address: `10.1.${n >> 7}.${1 + (n & 127)}`,
   }));
-  replaceFile(NODES_FILE, { nodes: [{ name: NODE_ID, address: ADDRESS }, ...others] });
+  replaceFile(NODES_FILE, { vtep_subnet: VTEP_SUBNET, nodes: [{ name: NODE_ID, address: ADDRESS }, ...others] });
 }
 
 function replaceFile(path: string, content: object): void {

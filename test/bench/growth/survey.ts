@@ -40,8 +40,7 @@ export class Survey {
       for (const [operation, target] of requests) await this.#request(operation, target);
       await waitForRest();
     }
-    for (const command of listCommands(this.#size))
-      await this.#measure(`\`${command.replace(/ \/.*/, "")}\``, "read", () => this.#node.run(command.split(" ")));
+    for (const command of listCommands(this.#size)) await this.#command(command);
     return Map.groupBy(this.#costs, ({ operation }) => operation)
       .values()
       .flatMap((all) =>
@@ -95,6 +94,18 @@ export class Survey {
     return this.#node.run(["policy", "apply", "--wait", "2m", "-"], JSON.stringify(policies));
   }
 
+  /** A command that reports a problem of the simulated cluster has done its work. One without a result has not. */
+  async #command(command: string): Promise<void> {
+    let problem: string | undefined;
+    const cpuMs = await measureCpuMs(async () => {
+      const { status, output, errors } = await this.#node.attempt(command.split(" "));
+      if (status !== 0 && output === "") problem = errors.trim();
+    });
+    if (problem === undefined)
+      this.#costs.push({ operation: `\`${command.replace(/ \/.*/, "")}\``, kind: "read", cpuMs });
+    else console.error(`growth: \`${command}\` is not measured: ${problem}`);
+  }
+
   /** Ignores a refusal, whose cost says nothing about the route. Some routes serve only Mesos, DC/OS or pools. */
   async #request(operation: string, target: string): Promise<void> {
     let status = 0;
@@ -104,11 +115,7 @@ export class Survey {
     if (status === 200) this.#costs.push({ operation, kind: "read", cpuMs });
   }
 
-  #change(operation: string, kind: Cost["kind"], change: () => Promise<void>): Promise<void> {
-    return this.#measure(operation, kind, () => change().then(waitForRest));
-  }
-
-  async #measure(operation: string, kind: Cost["kind"], action: () => Promise<void>): Promise<void> {
-    this.#costs.push({ operation, kind, cpuMs: await measureCpuMs(action) });
+  async #change(operation: string, kind: Cost["kind"], change: () => Promise<void>): Promise<void> {
+    this.#costs.push({ operation, kind, cpuMs: await measureCpuMs(() => change().then(waitForRest)) });
   }
 }
