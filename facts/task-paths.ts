@@ -1,4 +1,4 @@
-import type { OverlayPrefix } from "../inventory/merged/site.ts";
+import { createOverlayChangeTest, type OverlayPrefix } from "../inventory/merged/site.ts";
 import { type AddressPath, findSource, type Task, type TaskAddress } from "../inventory/task.ts";
 import { contains, formatIp, parseIp, parsePrefix, tryParseIp } from "../lib/address.ts";
 import { memoWeak } from "../lib/collections/memo.ts";
@@ -49,6 +49,16 @@ export function buildViewpoint(
   const { addresses, reserved } = node;
   const tunnel = listTunnelAddresses(assignment);
   return { addresses, interfaces: reserved?.interfaces ?? [], overlays, tunnel, ...settings };
+}
+
+/** Returns a test for the tasks whose paths can differ between two viewpoints. A new overlay affects only its range. */
+export function createPathChangeTest(
+  before: Viewpoint | undefined,
+  after: Viewpoint | undefined,
+): (task: Task) => boolean {
+  if (!before || !after || !Bun.deepEquals({ ...before, overlays: [] }, { ...after, overlays: [] })) return () => true;
+  const hasChanged = createOverlayChangeTest(before.overlays, after.overlays);
+  return ({ addresses }) => addresses.some(({ address }) => hasChanged(address));
 }
 
 export function listTunnelAddresses(assignment: AssignmentBody | undefined): string[] {

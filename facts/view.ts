@@ -1,7 +1,7 @@
 import { type ClaimOptions, Ownership, type OwnershipReader } from "../inventory/claims/ownership.ts";
 import { MergedInventory } from "../inventory/merged/inventory.ts";
 import { Registrations } from "../inventory/merged/registrations.ts";
-import { createOverlayChangeTest, type OverlayPrefix } from "../inventory/merged/site.ts";
+import type { OverlayPrefix } from "../inventory/merged/site.ts";
 import type { HostState } from "../inventory/reachable.ts";
 import type { Report } from "../inventory/report-order.ts";
 import type { RegisteredTask, Task } from "../inventory/task.ts";
@@ -33,6 +33,7 @@ import {
   addPaths,
   addUnprotected,
   buildViewpoint,
+  createPathChangeTest,
   isInLocalSubnet,
   listOverlayPrefixes,
   needsTunnel,
@@ -347,19 +348,12 @@ export class FactView {
     if (this.#self === undefined) return;
     const node = this.#nodes.shown.get(this.#self)?.fact.body;
     const viewpoint = node && buildViewpoint(node, this.#assignmentOf(this.#self), this.#reach);
-    const before = this.#viewpoint;
-    if (Bun.deepEquals(viewpoint, before)) return;
+    if (Bun.deepEquals(viewpoint, this.#viewpoint)) return;
+    const isAffected = createPathChangeTest(this.#viewpoint, viewpoint);
     this.#viewpoint = viewpoint;
-    if (before && viewpoint && Bun.deepEquals({ ...before, overlays: [] }, { ...viewpoint, overlays: [] }))
-      this.#touchTasksAt(createOverlayChangeTest(before.overlays, viewpoint.overlays));
-    else this.#workloads.touchAll();
-  }
-
-  #touchTasksAt(matches: (address: string) => boolean): void {
-    const hasAddress = ({ addresses }: Task): boolean => addresses.some(({ address }) => matches(address));
     for (const owner of this.#owned.buckets())
       for (const { key, body } of this.ownedBy(owner, "workload"))
-        if (body.tasks.some(hasAddress)) this.#workloads.touch(key);
+        if (body.tasks.some(isAffected)) this.#workloads.touch(key);
   }
 
   /** The tunnel carries a node's addresses only while the node has an assignment. */

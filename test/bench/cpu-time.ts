@@ -13,7 +13,7 @@ const TIME = new BigUint64Array(2);
 const TIME_BYTES = new Uint8Array(TIME.buffer);
 const MS_PER_TICK = 10;
 
-/** Returns the CPU time of a process and its ended threads, in milliseconds. Unlike /proc, it advances between ticks. */
+/** Returns the CPU time of a process and its ended threads, in milliseconds. It advances between ticks. */
 export function readProcessCpuMs(pid: number): number {
   // The ID of a process's clock, as clock_getcpuclockid(3) computes it.
   systemCall("read the CPU time", "clock_gettime", (~pid << 3) | CPUCLOCK_SCHED, TIME_BYTES);

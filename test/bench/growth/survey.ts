@@ -12,7 +12,7 @@ export interface Cost {
   readonly cpuMs: number;
 }
 
-/** Each step and each request is measured this often. The lowest cost counts, because the others include compilation. */
+/** How often each step and request is measured. The lowest cost counts, because the others include compilation. */
 const REPEATS = 2;
 const CONTAINERS = 3;
 
