@@ -33,6 +33,7 @@ import {
   addPaths,
   addUnprotected,
   buildViewpoint,
+  createPathChangeTest,
   isInLocalSubnet,
   listOverlayPrefixes,
   needsTunnel,
@@ -348,8 +349,11 @@ export class FactView {
     const node = this.#nodes.shown.get(this.#self)?.fact.body;
     const viewpoint = node && buildViewpoint(node, this.#assignmentOf(this.#self), this.#reach);
     if (Bun.deepEquals(viewpoint, this.#viewpoint)) return;
+    const isAffected = createPathChangeTest(this.#viewpoint, viewpoint);
     this.#viewpoint = viewpoint;
-    this.#workloads.touchAll();
+    for (const owner of this.#owned.buckets())
+      for (const { key, body } of this.ownedBy(owner, "workload"))
+        if (body.tasks.some(isAffected)) this.#workloads.touch(key);
   }
 
   /** The tunnel carries a node's addresses only while the node has an assignment. */
