@@ -32,12 +32,8 @@ const REPLACE_DELAY_MS = 5000;
  * task.
  */
 const WITHDRAW_DELAY_MS = 60_000;
-
-/** When (in monotonic time) and why a claim became stale. */
-interface Staleness {
-  readonly since: number;
-  readonly reason: "address" | "gone";
-}
+/** Every node stores every claim, so names that come and go quickly must not accumulate for that whole delay. */
+export const MAX_UNUSED_CLAIMS = 10_000;
 
 /**
  * Claims the current address of every name that has a backend on this node. All nodes with a backend of the name
@@ -45,7 +41,9 @@ interface Staleness {
  */
 export class OwnClaims {
   readonly #claims: Record<Family, Map<string, OwnClaim>> = { 4: new Map(), 6: new Map() };
-  readonly #stale = new Map<OwnClaim, Staleness>();
+  /** The monotonic times at which the stale claims end, in ascending order. */
+  readonly #losing = new Map<OwnClaim, number>();
+  readonly #unused = new Map<OwnClaim, number>();
 
   /** Restores the claims from the agent's previous run. Call before any other method. */
   resume(claims: Iterable<OwnClaim>): void {
@@ -58,25 +56,40 @@ export class OwnClaims {
     const wanted = view.hosts ? buildDesiredClaim(key, view.currentAssignment, current, now) : undefined;
     if (current === undefined) return wanted === undefined ? [] : [this.#replace(key, wanted)];
     if (wanted !== undefined && equalIp(wanted.address, current.address)) {
-      this.#stale.delete(current);
+      this.#cancelEnd(current);
       return wanted.since === current.since ? [] : [this.#replace(key, wanted)];
     }
-    const reason = wanted === undefined ? "gone" : "address";
-    const previous = this.#stale.get(current);
-    const since = previous?.reason === reason ? previous.since : at;
-    this.#stale.set(current, { since, reason });
-    return at - since < (reason === "gone" ? WITHDRAW_DELAY_MS : REPLACE_DELAY_MS) ? [] : [this.#replace(key, wanted)];
+    const isUnused = wanted === undefined;
+    (isUnused ? this.#losing : this.#unused).delete(current);
+    const endsAt = isUnused
+      ? this.#unused.getOrInsert(current, at + WITHDRAW_DELAY_MS)
+      : this.#losing.getOrInsert(current, at + REPLACE_DELAY_MS);
+    return at < endsAt ? [] : [this.#replace(key, wanted)];
   }
 
-  /** Returns the names with stale claims, which the caller must reevaluate periodically. */
-  stale(): NameKey[] {
-    return [...this.#stale.keys()];
+  /** Returns the names whose stale claims end by the monotonic time `at`. The caller must reevaluate them. */
+  collectDue(at: number): NameKey[] {
+    const surplus = Math.max(0, this.#unused.size - MAX_UNUSED_CLAIMS);
+    for (const claim of this.#unused.keys().take(surplus)) this.#unused.set(claim, Number.NEGATIVE_INFINITY);
+    const due: NameKey[] = [];
+    for (const ends of [this.#losing, this.#unused]) {
+      for (const [claim, endsAt] of ends) {
+        if (at < endsAt) break;
+        due.push(claim);
+      }
+    }
+    return due;
+  }
+
+  #cancelEnd(claim: OwnClaim): void {
+    this.#losing.delete(claim);
+    this.#unused.delete(claim);
   }
 
   #replace({ name, family }: NameKey, claim: OwnClaim | undefined): ClaimUpdate {
     const claims = this.#claims[family];
     const previous = claims.get(name);
-    if (previous !== undefined) this.#stale.delete(previous);
+    if (previous !== undefined) this.#cancelEnd(previous);
     if (claim === undefined) claims.delete(name);
     else claims.set(name, claim);
     return { key: { name, family }, claim };

@@ -512,7 +512,7 @@ export class Vips implements VipReport {
     }
     const complete = this.#options.isComplete();
     if (complete && !this.#wasComplete) this.#handleInitialSync();
-    else if (complete) this.#updateClaims(this.#claims.stale());
+    else if (complete) this.#updateClaims(this.#claims.collectDue(this.#options.clock.monotonic()));
   }
 
   /** Runs after the initial sync, when it becomes safe to claim names and remove stale services. */

@@ -33,9 +33,8 @@ export class HolderFinder {
   readonly #self: string;
   readonly #now: () => number;
   #ended: { readonly workload: Workload; readonly at: number }[] = [];
-  #last:
-    | { readonly tasks: Snapshot["inventory"]["registrations"]; readonly search: PortSearch; readonly holders: Holders }
-    | undefined;
+  /** The key is weak, because it would keep all tasks of an old snapshot in memory until the next reading. */
+  readonly #found = new WeakMap<object, { readonly search: PortSearch; readonly holders: Holders }>();
 
   constructor(view: Pick<FactView, "snapshot" | "subscribe">, self: string, now: () => number) {
     this.#view = view;
@@ -108,9 +107,10 @@ export class HolderFinder {
   /** Host ports have no index, so the result is reused until a task changes or another port has traffic. */
   *#findCurrentHostPorts(search: PortSearch, { inventory }: Snapshot): Generator<void, Holders> {
     const tasks = inventory.registrations;
-    if (this.#last?.tasks === tasks && search.keys.isSubsetOf(this.#last.search.keys)) return this.#last.holders;
+    const found = this.#found.get(tasks);
+    if (found !== undefined && search.keys.isSubsetOf(found.search.keys)) return found.holders;
     const holders = yield* findHostPorts(tasks.values(), search);
-    this.#last = { tasks, search, holders };
+    this.#found.set(tasks, { search, holders });
     return holders;
   }
 }

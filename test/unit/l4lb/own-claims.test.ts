@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { type ClaimUpdate, OwnClaims } from "../../../l4lb/own-claims.ts";
+import { type ClaimUpdate, MAX_UNUSED_CLAIMS, OwnClaims } from "../../../l4lb/own-claims.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 
 const KEY = { name: "app.marathon", family: 4 } as const;
@@ -39,9 +39,10 @@ describe("OwnClaims", () => {
     claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1) }, 100, 0);
     const lost = { hosts: true, currentAssignment: currentAssignment(2) };
     expect(text(claims.evaluate(KEY, lost, 200, 1000))).to.deep.equal([]);
-    expect(claims.stale()).to.have.length(1);
+    expect(claims.collectDue(5999)).to.deep.equal([]);
+    expect(claims.collectDue(6000)).to.have.length(1);
     claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1, 100) }, 300, 2000);
-    expect(claims.stale()).to.deep.equal([]);
+    expect(claims.collectDue(Number.POSITIVE_INFINITY)).to.deep.equal([]);
     expect(text(claims.evaluate(KEY, lost, 300, 3000))).to.deep.equal([]);
     expect(text(claims.evaluate(KEY, lost, 400, 7999))).to.deep.equal([]);
     expect(text(claims.evaluate(KEY, lost, 500, 8000))).to.deep.equal(["11.0.0.2 since 500"]);
@@ -54,7 +55,21 @@ describe("OwnClaims", () => {
     expect(text(claims.evaluate(KEY, gone, 200, 1000))).to.deep.equal([]);
     expect(text(claims.evaluate(KEY, gone, 200, 60_999))).to.deep.equal([]);
     expect(text(claims.evaluate(KEY, gone, 200, 61_000))).to.deep.equal(["take app.marathon"]);
-    expect(claims.stale()).to.deep.equal([]);
+    expect(claims.collectDue(Number.POSITIVE_INFINITY)).to.deep.equal([]);
+  });
+
+  it("withdraws the oldest unused claims early if there are too many", () => {
+    const claims = new OwnClaims();
+    const gone = { hosts: false, currentAssignment: undefined };
+    for (let number = 0; number < MAX_UNUSED_CLAIMS + 2; number++) {
+      const key = { name: `app${number}`, family: 4 } as const;
+      claims.evaluate(key, { hosts: true, currentAssignment: currentAssignment(1) }, 100, 0);
+      claims.evaluate(key, gone, 100, 0);
+    }
+    const updates = claims.collectDue(1).flatMap((key) => claims.evaluate(key, gone, 100, 1));
+    expect(text(updates)).to.deep.equal(["take app0", "take app1"]);
+    expect(claims.collectDue(59_999)).to.deep.equal([]);
+    expect(claims.collectDue(60_000)).to.have.length(MAX_UNUSED_CLAIMS);
   });
 
   it("resumes the claims from the previous run", () => {
