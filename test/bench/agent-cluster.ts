@@ -167,6 +167,8 @@ export class SimulatedCluster {
       clock: systemClock,
       log,
       randomBytes,
+      // The simulated nodes have no identities, so the guest's exchanges of the cluster definition fail.
+      visit: (_, wire) => ({ receive: () => wire.end(), drain() {}, closed() {} }),
     });
     startTimer(systemClock, "probe", DEFAULT_SETTINGS.probeIntervalMs, () => {
       this.#send({ type: "ping", sequence: 0, target: this.#guest, root: this.#node.summary.root() });
