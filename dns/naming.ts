@@ -1,5 +1,6 @@
 import { type Reach, type Route, selectReach } from "../inventory/reach.ts";
 import { discoveryName, type Task, type TaskPort } from "../inventory/task.ts";
+import { memoLast, sameItems } from "../lib/collections/memo.ts";
 import { dcosFragment, dcosLabel } from "../lib/dcos/label.ts";
 import { VIP_ZONE } from "../lib/dcos/names.ts";
 import { isUnder, LABEL_BYTES, type Name, replaceSuffix } from "./name.ts";
@@ -165,9 +166,9 @@ export const LOCAL_ZONES: readonly Name[] = ["spartan", "localhost", "zk", DIREC
 function buildTaskRules(kind: Kind): NamingRule[] {
   const zone = `${kind}.${DCOS}`;
   return [
-    defineRule(kind, "task", `<task>.<framework>.${zone}`, ({ task }) => buildTaskAddressRecords(task, kind, zone)),
+    defineRule(kind, "task", `<task>.<framework>.${zone}`, ({ task }) => buildTaskAddressRecords(task, kind)),
     defineRule(`${kind}-service`, "task", `[_<port>.]_<task>._<protocol>.<framework>.${zone}`, ({ task }) =>
-      buildTaskSrvRecords(task, kind, zone),
+      buildTaskSrvRecords(task, kind),
     ),
   ];
 }
@@ -182,27 +183,26 @@ function buildNodeRecords({ name, addresses: list }: NamedNode): DnsRecord[] {
  * A running task gets two names: a name that all its instances share, and a name for this instance. The task's SRV
  * records point to the instance name.
  */
-function buildTaskAddressRecords(task: Task, kind: Kind, zone: Name): DnsRecord[] {
+function buildTaskAddressRecords(task: Task, kind: Kind): DnsRecord[] {
   if (task.state !== "running") return [];
-  const { shared, instance, framework } = labelsOf(task);
-  const { addresses } = selectNamed(task, undefined, kind);
-  const records = buildAddressRecords(`${shared}.${framework}.${zone}`, addresses);
-  return records.concat(buildAddressRecords(`${instance}.${framework}.${zone}`, addresses));
+  const { shared, instance, addresses } = namesOf(task)[kind];
+  const records = buildAddressRecords(shared, addresses);
+  for (const address of addresses) records.push(buildAddressRecord(instance, address));
+  return records;
 }
 
-function buildTaskSrvRecords(task: Task, kind: Kind, zone: Name): DnsRecord[] {
+function buildTaskSrvRecords(task: Task, kind: Kind): DnsRecord[] {
   if (task.state !== "running") return [];
-  const { shared, instance, framework } = labelsOf(task);
-  const all = selectNamed(task, undefined, kind).addresses;
-  const name = `${instance}.${framework}.${zone}`;
+  const names = namesOf(task);
+  const { domain, instance: name, addresses: all } = names[kind];
   const records: DnsRecord[] = [];
   for (const [index, port] of task.ports.entries()) {
     const { addresses, port: number } = selectNamed(task, port, kind);
     if (number === undefined || addresses.length === 0) continue;
     // A port that is served on only some of the task's networks needs a target of its own.
-    const target = Bun.deepEquals(addresses, all) ? name : `port${index}.${name}`;
+    const target = sameItems(addresses, all) ? name : `port${index}.${name}`;
     if (target !== name) records.push(...buildAddressRecords(target, addresses));
-    const service = `${serviceLabel(shared)}._${port.protocol}.${framework}.${zone}`;
+    const service = `${serviceLabel(names.sharedLabel)}._${port.protocol}.${domain}`;
     const data: RecordData = { type: "SRV", priority: 1, weight: 1, port: number, target };
     records.push({ name: service, ttl: TTL, data });
     if (port.name !== undefined)
@@ -221,35 +221,64 @@ function selectNamed(task: Task, port: TaskPort | undefined, kind: Kind): Reach 
 
 /** Returns the address names that a task shares with the other tasks of its name. */
 export function listSharedNames(task: Task): Name[] {
-  const { shared, framework } = labelsOf(task);
-  return Object.keys(KINDS).map((kind) => `${shared}.${framework}.${kind}.${DCOS}`);
+  const { agentip, containerip, autoip } = namesOf(task);
+  return [agentip.shared, containerip.shared, autoip.shared];
 }
 
 /** Returns true if a name of a task belongs to that instance alone. */
 export function isInstanceName(task: Task, name: Name): boolean {
-  return name.split(".", 2).includes(labelsOf(task).instance);
+  return name.split(".", 2).includes(namesOf(task).instanceLabel);
 }
 
-interface TaskLabels {
+/** A task's names of one kind, and their addresses. */
+interface KindNames {
+  /** The parent of both names. */
+  readonly domain: Name;
+  readonly shared: Name;
+  readonly instance: Name;
+  readonly addresses: readonly string[];
+}
+
+interface TaskNames extends Readonly<Record<Kind, KindNames>> {
   readonly task: Task;
-  readonly shared: string;
-  readonly instance: string;
-  readonly framework: string;
+  readonly sharedLabel: string;
+  readonly instanceLabel: string;
 }
 
-/** Caches the last task's labels, which seven consecutive rules need. */
-let lastLabels: TaskLabels | undefined;
+/** Caches the last task's names, which seven consecutive rules need. */
+let lastNames: TaskNames | undefined;
 
-function labelsOf(task: Task): TaskLabels {
-  if (lastLabels?.task !== task) {
-    const shared = dcosLabel(discoveryName(task));
-    lastLabels = { task, shared, instance: instanceLabel(task, shared), framework: dcosLabel(task.framework.name) };
-  }
-  return lastLabels;
+function namesOf(task: Task): TaskNames {
+  if (lastNames?.task !== task) lastNames = buildTaskNames(task);
+  return lastNames;
 }
+
+function buildTaskNames(task: Task): TaskNames {
+  const sharedLabel = dcosLabel(discoveryName(task));
+  const instanceLabel = buildInstanceLabel(task, sharedLabel);
+  const domains = buildDomains(task.framework.name);
+  const build = (kind: Kind): KindNames => {
+    const domain = domains[kind];
+    const { addresses } = selectNamed(task, undefined, kind);
+    return { domain, shared: `${sharedLabel}.${domain}`, instance: `${instanceLabel}.${domain}`, addresses };
+  };
+  return {
+    task,
+    sharedLabel,
+    instanceLabel,
+    agentip: build("agentip"),
+    containerip: build("containerip"),
+    autoip: build("autoip"),
+  };
+}
+
+const buildDomains = memoLast((framework: string): Readonly<Record<Kind, Name>> => {
+  const build = (kind: Kind): Name => `${dcosLabel(framework)}.${kind}.${DCOS}`;
+  return { agentip: build("agentip"), containerip: build("containerip"), autoip: build("autoip") };
+});
 
 /** Joins the task name, task ID hash and agent suffix as Mesos-DNS does. Truncates the task name to fit. */
-function instanceLabel(task: Task, shared: string): string {
+function buildInstanceLabel(task: Task, shared: string): string {
   const agent = dcosLabel(agentSuffix(task.agent.id)).slice(0, 16);
   const end = `-${taskHash(task.id)}${agent === "" ? "" : `-${agent}`}`;
   const label = `${shared.slice(0, LABEL_BYTES - end.length)}${end}`;
@@ -264,9 +293,9 @@ function serviceLabel(label: string): string {
 /** Only container mode gets PTR records. Bridge addresses are not unique, and host addresses belong to the node. */
 export function buildContainerPtrRecords(task: Task): DnsRecord[] {
   if (task.state !== "running" || task.mode !== "container") return [];
-  const { instance, framework } = labelsOf(task);
-  const name = `${instance}.${framework}.containerip.${DCOS}`;
-  return task.addresses.flatMap(({ address, path }) => (path === "conflict" ? [] : buildPtrRecord(address, name)));
+  const { instance } = namesOf(task).containerip;
+  const unique = task.addresses.filter(({ path }) => path !== "conflict");
+  return unique.map(({ address }) => buildPtrRecord(address, instance));
 }
 
 function vipName({ label, framework }: NamedVip): Name {
@@ -291,7 +320,11 @@ function copyMesosRecord({ name, data }: DnsRecord, domain: Name): DnsRecord[] {
 }
 
 function buildAddressRecords(name: Name, list: readonly string[]): DnsRecord[] {
-  return list.map((address) => ({ name, ttl: TTL, data: addressData(address) }));
+  return list.map((address) => buildAddressRecord(name, address));
+}
+
+function buildAddressRecord(name: Name, address: string): DnsRecord {
+  return { name, ttl: TTL, data: addressData(address) };
 }
 
 function buildPtrRecord(address: string, target: Name): DnsRecord {

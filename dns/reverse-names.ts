@@ -102,7 +102,7 @@ function buildAddressFilter(zones: ReadonlyMap<Name, Zone>): AddressFilter {
 }
 
 export function isInZones(name: Name, zones: ReadonlyMap<Name, Zone>): boolean {
-  return zones.has(name) || isBelow(name, zones);
+  return zones.size > 0 && (zones.has(name) || isBelow(name, zones));
 }
 
 /**

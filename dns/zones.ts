@@ -147,7 +147,12 @@ export class Zones implements ZoneLookup {
   }
 
   #store(records: readonly DnsRecord[]): number[] {
-    return records.map((record) => (isSendable(record) ? this.#add(record) : NULL)).filter((record) => record !== NULL);
+    const stored: number[] = [];
+    for (const record of records) {
+      const added = isSendable(record) ? this.#add(record) : NULL;
+      if (added !== NULL) stored.push(added);
+    }
+    return stored;
   }
 
   /** Every origin that has records. */

@@ -1,6 +1,7 @@
 import { TaskReports } from "../inventory/local/task-reports.ts";
 import { LocalWorkloads } from "../inventory/local/workloads.ts";
 import { qualifyId } from "../inventory/record.ts";
+import { equalData } from "../lib/collections/equal-data.ts";
 import { KeyedValues } from "../lib/collections/keyed-values.ts";
 import { type NetError, wrapError } from "../lib/error.ts";
 import { canonicalizeFact, type EncodedFact } from "./codec.ts";
@@ -20,14 +21,6 @@ export interface PublisherOptions {
   readonly now: () => number;
   /** Writes a batch to gossip. If the batch does not fit, writes nothing and throws a NetError. */
   readonly write: (values: readonly GossipedValue[]) => void;
-}
-
-/** Like `Bun.deepEquals`, but skips the fields that validation has reused, which are most of a task's fields. */
-function hasEqualFields(a: object, b: object): boolean {
-  const names = Object.keys(a);
-  if (names.length !== Object.keys(b).length) return false;
-  const [left, right] = [a as Record<string, unknown>, b as Record<string, unknown>];
-  return names.every((name) => left[name] === right[name] || Bun.deepEquals(left[name], right[name], true));
 }
 
 /** Publishes this node's facts. Repeating an unchanged statement causes no write and keeps its timestamp. */
@@ -68,7 +61,7 @@ export class Publisher {
   put(statement: Statement): void {
     const name = factName(statement);
     const before = this.#statements.get(name);
-    if (before !== undefined && Bun.deepEquals(before.body, statement.body, true)) return;
+    if (before !== undefined && equalData(before.body, statement.body)) return;
     const { owner, now } = this.#options;
     try {
       const { fact, bytes } = canonicalizeFact({
@@ -77,9 +70,9 @@ export class Publisher {
         observedAt: now(),
         ...statement,
       } as Fact);
-      if (before !== undefined && Bun.deepEquals(before.body, fact.body, true)) return;
+      if (before !== undefined && equalData(before.body, fact.body)) return;
       // Share the caller's body object to save memory.
-      const isCanonical = hasEqualFields(fact.body, statement.body);
+      const isCanonical = equalData(fact.body, statement.body);
       const shared = isCanonical ? ({ ...fact, body: statement.body } as Fact) : fact;
       this.#statements.set(name, shared);
       this.#pending.set(name, { fact: shared, bytes });

@@ -140,9 +140,14 @@ export function isInLocalSubnet(address: string, host: NodeBody | undefined): bo
 
 /** Returns a node's interfaces in the subnet of an address, unless that subnet connects the node to the cluster. */
 function listGateways(address: string, interfaces: readonly string[], advertised: readonly string[]): string[] {
+  if (interfaces.length === 0) return [];
   const ip = parseIp(address);
-  return interfaces.filter((text) => {
-    const subnet = parsePrefix(text);
-    return contains(subnet, ip) && !advertised.some((own) => contains(subnet, parseIp(own)));
-  });
+  const subnets = parseInterfaces(interfaces).filter(
+    ({ subnet }) => contains(subnet, ip) && !advertised.some((own) => contains(subnet, parseIp(own))),
+  );
+  return subnets.map(({ text }) => text);
 }
+
+const parseInterfaces = memoWeak((interfaces: readonly string[]) =>
+  interfaces.map((text) => ({ text, subnet: parsePrefix(text) })),
+);

@@ -1,3 +1,4 @@
+import { equalData } from "../lib/collections/equal-data.ts";
 import {
   flag,
   integer,
@@ -79,7 +80,7 @@ const recentNames = new Map<string, WorkloadIdentity>();
 export function shareNames(names: WorkloadIdentity): WorkloadIdentity {
   if (names.runtimeId !== undefined) return names;
   const earlier = recentNames.get(names.service);
-  if (earlier !== undefined && Bun.deepEquals(earlier, names)) return earlier;
+  if (earlier !== undefined && equalData(earlier, names)) return earlier;
   if (recentNames.size >= MAX_SHARED_NAMES) recentNames.clear();
   recentNames.set(names.service, names);
   return names;

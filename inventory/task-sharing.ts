@@ -1,3 +1,4 @@
+import { equalData } from "../lib/collections/equal-data.ts";
 import type { Task } from "./task.ts";
 
 const MAX_SERVICES = 1024;
@@ -14,16 +15,12 @@ export function createFieldSharer<T extends { readonly name: string }>(fields: r
     if (earlier !== undefined) {
       for (const field of fields) {
         const value = earlier[field];
-        if (value !== undefined && isEqual(value, task[field])) task[field] = value;
+        if (value !== undefined && equalData(value, task[field])) task[field] = value;
       }
     } else if (recent.size >= MAX_SERVICES) recent.clear();
     recent.set(task.name, task);
     return task;
   };
-}
-
-function isEqual(a: unknown, b: unknown): boolean {
-  return a === b || Bun.deepEquals(a, b, true);
 }
 
 /** Shares the fields that the instances of a service usually have in common. */

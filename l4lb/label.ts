@@ -43,7 +43,7 @@ export function readVipLabel(value: string, framework: string): Omit<Vip, "proto
 }
 
 function parseHost(text: string, framework: string): VipHost | LabelError {
-  const ip = tryParseIp(/^\[(.+)\]$/.exec(text)?.[1] ?? text);
+  const ip = tryParseIp(text.startsWith("[") && text.endsWith("]") ? text.slice(1, -1) : text);
   if (ip !== undefined)
     return isUsableAddress(ip) ? { kind: "ip", ip } : { problem: "is not a routable unicast address" };
   const [label, suffix] = [dcosFragment(text), dcosFragment(framework)];

@@ -19,6 +19,9 @@ export class NameTree {
   readonly #root: number;
   /** Recent parents of interned names. Consecutive names usually differ only in their first label. */
   readonly #parents = new Map<Name, number>();
+  /** The last interned name. An SRV record's target is usually the name of the record before it. */
+  #lastName: Name = "";
+  #lastNode = NULL;
 
   /** `fields` is the number of zero-initialized words reserved for the caller in each node. */
   constructor(arena: Arena, fields: number) {
@@ -35,12 +38,20 @@ export class NameTree {
 
   /** Finds or creates the node for a valid name and increments its reference count. */
   intern(name: Name): number {
+    if (this.#lastNode === NULL || name !== this.#lastName) {
+      this.#lastNode = this.#findOrAdd(name);
+      this.#lastName = name;
+    }
+    return this.hold(this.#lastNode);
+  }
+
+  #findOrAdd(name: Name): number {
     const dot = name.indexOf(".");
-    if (dot < 0) return this.hold(this.#descend(name, true));
+    if (dot < 0) return this.#descend(name, true);
     const parent = this.#internParent(parentName(name));
     for (let index = 0; index < dot; index++) TEXT[index] = name.charCodeAt(index);
     const found = this.#index.find(parent, TEXT, 0, dot);
-    return this.hold(found === NULL ? this.#index.add(this.hold(parent), TEXT, 0, dot) : found);
+    return found === NULL ? this.#index.add(this.hold(parent), TEXT, 0, dot) : found;
   }
 
   hold(node: number): number {
@@ -53,6 +64,7 @@ export class NameTree {
     const parent = this.parentOf(node);
     this.#index.delete(node);
     if (this.#parents.size > 0) this.#parents.clear();
+    this.#lastNode = NULL;
     this.release(parent);
   }
 

@@ -50,10 +50,13 @@ export class Btf {
     const firstId = base === undefined ? 0 : base.#positions.length - 1;
     const start = btf.#u32(4) + btf.#u32(8);
     const end = start + btf.#u32(12);
+    // Decoding all of the kernel's names would take most of the time.
+    const outlines = new Set(names.map((name) => outlineOf(name.charCodeAt(0), name.length)));
     for (let at = start; at < end;) {
       const [kind, count] = [btf.#kind(at), btf.#count(at)];
       if (kind > LAST_KIND) throw btfError(`type kind ${kind} is unknown`);
-      const name = kind === STRUCT || kind === ENUM || kind === FUNCTION ? btf.#name(at) : "";
+      const isSearched = kind === STRUCT || kind === ENUM || kind === FUNCTION;
+      const name = isSearched && outlines.has(btf.#readString(btf.#u32(at), readOutline)) ? btf.#name(at) : "";
       if (names.includes(name)) {
         if (kind === FUNCTION) btf.#functions.set(name, firstId + btf.#positions.length);
         else if (!btf.#named.has(name)) btf.#named.set(name, at);
@@ -121,15 +124,29 @@ export class Btf {
   }
 
   #string(offset: number): string {
+    return this.#readString(offset, (bytes, start) => fromCString(bytes.subarray(start, start + MAX_NAME_BYTES)));
+  }
+
+  #readString<T>(offset: number, read: (bytes: Uint8Array, start: number) => T): T {
     const baseBytes = this.#base === undefined ? 0 : this.#base.#u32(20);
-    if (this.#base !== undefined && offset < baseBytes) return this.#base.#string(offset);
-    const start = this.#strings + offset - baseBytes;
-    return fromCString(this.#bytes.subarray(start, start + MAX_NAME_BYTES));
+    if (this.#base !== undefined && offset < baseBytes) return this.#base.#readString(offset, read);
+    return read(this.#bytes, this.#strings + offset - baseBytes);
   }
 
   #u32(at: number): number {
     return this.#view.getUint32(at, true);
   }
+}
+
+/** Returns a number that tells most names apart. */
+function outlineOf(firstByte: number, length: number): number {
+  return length * 256 + firstByte;
+}
+
+function readOutline(bytes: Uint8Array, start: number): number {
+  let end = start;
+  while (bytes[end]) end++;
+  return outlineOf(bytes[start] ?? 0, end - start);
 }
 
 function btfError(reason: string): NetError {

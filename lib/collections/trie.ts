@@ -245,11 +245,9 @@ function hashBit(hash: number, shift: number): number {
 
 /** Returns the index in `children` of the child that `bit` selects. */
 function childIndex(bitmap: number, bit: number): number {
-  let rest = bitmap & (bit - 1);
-  let count = 0;
-  while (rest !== 0) {
-    rest &= rest - 1;
-    count += 1;
-  }
-  return count;
+  // Counts the lower bits in parallel (Warren, "Hacker's Delight", section 5-1).
+  const lower = bitmap & ((bit - 1) | 0);
+  const pairs = (lower - ((lower >>> 1) & 0x55555555)) | 0;
+  const nibbles = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333);
+  return Math.imul((nibbles + (nibbles >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24;
 }

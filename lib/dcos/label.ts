@@ -10,7 +10,9 @@ const VALID_LABEL = /^[a-z0-9](?:[-a-z0-9]*[a-z0-9])?$/;
  * empty.
  */
 export function dcosLabel(text: string): string {
-  if (text.length <= LABEL_BYTES && VALID_LABEL.test(text)) return text;
+  // Marathon's names and VIP labels start with a slash.
+  const plain = text.startsWith("/") ? text.slice(1) : text;
+  if (plain.length <= LABEL_BYTES && VALID_LABEL.test(plain)) return plain;
   const sanitized = labelCharacters(text).replace(/^-+/, "");
   const truncated = sanitized.slice(0, LABEL_BYTES);
   const label = truncated.replace(/-+$/, "");

@@ -1,4 +1,5 @@
 import { formatIp, formatPrefix, tryParseIp, tryParsePrefix } from "../address.ts";
+import { equalData } from "../collections/equal-data.ts";
 
 /** A validation error at a field path such as `ports[3].protocol`. */
 export class ShapeError extends Error {
@@ -98,9 +99,9 @@ export function list<T>(item: Parser<T>, max: number, min = 0): Parser<readonly 
 export function interned<T>(parser: Parser<T>): Parser<T> {
   let last: T | undefined;
   return (value, at) => {
-    if (last !== undefined && (value === last || Bun.deepEquals(value, last, true))) return last;
+    if (last !== undefined && equalData(last, value)) return last;
     const found = parser(value, at);
-    if (last === undefined || !Bun.deepEquals(found, last, true)) last = found;
+    if (last === undefined || !equalData(last, found)) last = found;
     return last;
   };
 }
