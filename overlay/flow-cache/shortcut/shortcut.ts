@@ -1,5 +1,6 @@
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { tupleKey } from "../../../kernel/conntrack/linux.ts";
+import { equalData } from "../../../lib/collections/equal-data.ts";
 import { messageOf } from "../../../lib/error.ts";
 import type { Log } from "../../../lib/log.ts";
 import { type Controller, startController } from "../../../lib/scheduling/controller.ts";
@@ -129,7 +130,7 @@ export class Shortcut {
     await this.#slice(this.#peers.follow(overlay));
     if (this.#hasMorePorts || examined === undefined) this.#controller.request();
     const reported = [this.report(), this.peers];
-    if (!Bun.deepEquals(reported, this.#reported)) onActivityChange();
+    if (!equalData(reported, this.#reported)) onActivityChange();
     this.#reported = reported;
   }
 
@@ -143,9 +144,13 @@ export class Shortcut {
     const generation = surveyor.readGeneration();
     const obstacle = this.#findUrgentObstacle() ?? surveyor.findUnannouncedObstacle();
     if (obstacle !== undefined) return { generation, sites: of.map((site) => ({ ...site, obstacle })) };
-    if (this.#examined?.of === of && this.#examined.generation === generation) return this.#examined;
+    const known = this.#examined?.generation === generation ? this.#examined : undefined;
+    if (known?.of === of) return known;
     try {
-      this.#examined = { of, generation, sites: (await this.#slice(surveyor.examineRules(of))) ?? [] };
+      // A review usually finds the same sites. The copy makes the caller install their links again.
+      const isSame = known !== undefined && Bun.deepEquals(known.of, of);
+      const sites = isSame ? [...known.sites] : await this.#slice(surveyor.examineRules(of));
+      this.#examined = { of, generation, sites: sites ?? [] };
     } catch (error) {
       // A transaction can delete a chain or a set between two requests.
       if (surveyor.readGeneration() === generation) throw error;
@@ -259,7 +264,7 @@ export class Shortcut {
     return this.#options.isTracing() ? TRACING : this.#options.findOwnNeed();
   }
 
-  /** Reads the counts, and makes the next examination start afresh. */
+  /** Reads the counts, and makes the next examination read the links again. */
   #review(): void {
     this.#reviewedAt = this.#options.clock.monotonic();
     this.#found = undefined;

@@ -47,6 +47,12 @@ describe("the shortcut's controller", () => {
     expect([fake.opens, fake.examinations, fake.adoptions]).to.deep.equal([true, 2, []]);
   });
 
+  it("does not examine an unchanged ruleset again in a review", async () => {
+    const { examinations } = fake;
+    await advance(3 * REVIEW_MS);
+    expect([fake.opens, fake.examinations]).to.deep.equal([true, examinations]);
+  });
+
   for (const kind of ["rule", "unannounced"] as const) {
     it(`adopts the open connections before it gives way to an obstacle (${kind}), and returns afterwards`, async () => {
       const set = (obstacle?: string) =>
