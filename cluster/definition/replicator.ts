@@ -233,7 +233,18 @@ export class Replicator implements Replication {
         if (this.#due.has(peer) && !this.#failures.has(peer)) this.#scheduleRound(this.#batchMs());
       });
     }
-    this.#scheduleRound(definition.syncState === "pending" ? 4 * FIRST_RETRY_MS : ANTI_ENTROPY_MS * (0.5 + random()));
+    const isPending = definition.syncState === "pending";
+    this.#scheduleRound(isPending ? this.#limitRetryRate(4 * FIRST_RETRY_MS) : ANTI_ENTROPY_MS * (0.5 + random()));
+  }
+
+  /**
+   * Each round also tries new peers, whose first failure would keep the delay short. If many peers fail, the delay
+   * therefore grows from the earliest failure.
+   */
+  #limitRetryRate(delayMs: number): number {
+    const [earliest] = this.#failures.values();
+    if (earliest === undefined || this.#failures.size < this.#fanout()) return delayMs;
+    return Math.max(delayMs, Math.min(MAX_RETRY_MS, this.#options.clock.monotonic() - earliest.since));
   }
 
   #selectPeers(): string[] {
@@ -291,7 +302,8 @@ export class Replicator implements Replication {
       }
       if (this.#peers.live.has(peer)) this.#failures.set(peer, { since, problem });
       // The retry delay equals the duration of the failure so far, so the delay doubles with each attempt.
-      this.#scheduleRound(Math.min(MAX_RETRY_MS, Math.max(FIRST_RETRY_MS, clock.monotonic() - since)));
+      const retryMs = Math.min(MAX_RETRY_MS, Math.max(FIRST_RETRY_MS, clock.monotonic() - since));
+      this.#scheduleRound(this.#limitRetryRate(retryMs));
       return problem;
     }
   }
