@@ -12,11 +12,11 @@ export const memoryFeature: Feature = {
   async start(context) {
     const { view } = context.get(clusterFeature).source.facts;
     const release = (): void => {
-      // Until now, the kernel updates that follow a load or the start-up have also needed fast code.
+      // The start-up counts as a load until the first release.
       setEagerCompilation(false);
       releaseMemory();
       trimCHeap();
     };
-    return { stop: releaseAfterLoads(view, context.clock, release, () => setEagerCompilation(true)) };
+    return { stop: releaseAfterLoads(view, context.clock, release, setEagerCompilation) };
   },
 };

@@ -4,12 +4,23 @@ import type { Cancel, Clock } from "../../lib/clock.ts";
 import { scheduleRelease } from "../../lib/host/memory-release.ts";
 
 /**
- * Schedules `release`, and counts the large changes of the view as loads. `onLoad` is called when a load starts.
- * Returns a function that stops watching.
+ * Schedules `release`, and counts the large changes of the view as loads. `onLoading` is called when a load starts and
+ * when it ends. Returns a function that stops watching.
  */
-export function releaseAfterLoads(view: FactView, clock: Clock, release: () => void, onLoad = (): void => {}): Cancel {
+export function releaseAfterLoads(
+  view: FactView,
+  clock: Clock,
+  release: () => void,
+  onLoading: (isLoading: boolean) => void = () => {},
+): Cancel {
   const memory = scheduleRelease(clock, release, (): boolean => load.isActive);
-  const load = new BulkLoad(view, clock, { onStart: onLoad, onEnd: memory.record });
+  const load = new BulkLoad(view, clock, {
+    onStart: () => onLoading(true),
+    onEnd(changes) {
+      onLoading(false);
+      memory.record(changes);
+    },
+  });
   // These tasks came from the snapshot, or arrived while the other features were starting.
   load.record(view.snapshot().inventory.registrations.size);
   return () => {

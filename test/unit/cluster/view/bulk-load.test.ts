@@ -24,19 +24,21 @@ describe("a bulk load", () => {
     expect([load.isActive, ends, clock.pending()]).to.deep.equal([false, [2500], 0]);
   });
 
-  it("reports its start once", async () => {
-    const [clock, view, starts] = [fakeClock(), new FactView(), [] as number[]];
+  it("reports its start and its end once", async () => {
+    const [clock, view, reports] = [fakeClock(), new FactView(), [] as boolean[]];
     releaseAfterLoads(
       view,
       clock,
       () => {},
-      () => starts.push(view.snapshot().inventory.registrations.size),
+      (isLoading) => reports.push(isLoading),
     );
     for (let step = 0; step < 3; step++) {
       addTasks(view, 500);
       await clock.advance(900);
     }
-    expect(starts).to.deep.equal([500]);
+    expect(reports).to.deep.equal([true]);
+    await clock.advance(2000);
+    expect(reports).to.deep.equal([true, false]);
   });
 
   it("is not started by steady churn", async () => {
