@@ -12,10 +12,9 @@ export const RUNTIME_SETTINGS: Readonly<Record<string, string>> = {
   // With the default of 64,000, the top-tier compiler spends a quarter of a large load's CPU time on code that is about
   // to go idle. Code that stays hot, such as the DNS workers' loop, still reaches that tier within a second.
   BUN_JSC_thresholdForFTLOptimizeAfterWarmUp: "1000000",
-  // These thresholds suit a bulk load. At other times, the agent multiplies them (agent/memory/compiler.ts).
-  BUN_JSC_thresholdForJITAfterWarmUp: "50",
-  BUN_JSC_thresholdForOptimizeAfterWarmUp: "2000",
-  BUN_JSC_thresholdForOptimizeAfterLongWarmUp: "2000",
+  // With the default of 1,000, the optimizing compiler keeps working on code that runs a few times per second.
+  BUN_JSC_thresholdForOptimizeAfterWarmUp: "30000",
+  BUN_JSC_thresholdForOptimizeAfterLongWarmUp: "30000",
   // Idle intervals in milliseconds for garbage collection and for the allocator's scan for free pages.
   BUN_GC_TIMER_INTERVAL: "30000",
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "10000",

@@ -3,24 +3,10 @@ import type { FactView } from "../../facts/view.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { scheduleRelease } from "../../lib/host/memory-release.ts";
 
-/**
- * Schedules `release`, and counts the large changes of the view as loads. `onLoading` is called when a load starts and
- * when it ends. Returns a function that stops watching.
- */
-export function releaseAfterLoads(
-  view: FactView,
-  clock: Clock,
-  release: () => void,
-  onLoading: (isLoading: boolean) => void = () => {},
-): Cancel {
+/** Schedules `release`, and counts the large changes of the view as loads. Returns a function that stops watching. */
+export function releaseAfterLoads(view: FactView, clock: Clock, release: () => void): Cancel {
   const memory = scheduleRelease(clock, release, (): boolean => load.isActive);
-  const load = new BulkLoad(view, clock, {
-    onStart: () => onLoading(true),
-    onEnd(changes) {
-      onLoading(false);
-      memory.record(changes);
-    },
-  });
+  const load = new BulkLoad(view, clock, memory.record);
   // These tasks came from the snapshot, or arrived while the other features were starting.
   load.record(view.snapshot().inventory.registrations.size);
   return () => {

@@ -5,25 +5,20 @@ import type { Cancel, Clock } from "../../lib/clock.ts";
 const MIN_CHANGES = 500;
 const WINDOW_MS = 1000;
 
-export interface LoadListener {
-  readonly onStart?: () => void;
-  /** Receives the number of entries that the load has added, changed or removed. */
-  readonly onEnd?: (changes: number) => void;
-}
-
 /** Detects that the view is receiving or losing facts in bulk. Has no timer except during a load. */
 export class BulkLoad {
   readonly #clock: Clock;
-  readonly #listener: LoadListener;
+  readonly #onEnd: (changes: number) => void;
   readonly #unsubscribe: Cancel;
   #windowStart = Number.NEGATIVE_INFINITY;
   #windowChanges = 0;
   #totalChanges = 0;
   #cancelCheck: Cancel | undefined;
 
-  constructor(view: Pick<FactView, "subscribe">, clock: Clock, listener: LoadListener = {}) {
+  /** `onEnd` receives the number of entries that the load has added, changed or removed. */
+  constructor(view: Pick<FactView, "subscribe">, clock: Clock, onEnd: (changes: number) => void = () => {}) {
     this.#clock = clock;
-    this.#listener = listener;
+    this.#onEnd = onEnd;
     this.#unsubscribe = view.subscribe((delta) => this.record(countChanges(delta)));
   }
 
@@ -50,7 +45,6 @@ export class BulkLoad {
 
   #check(): void {
     if (this.#windowChanges >= MIN_CHANGES) {
-      if (!this.isActive) this.#listener.onStart?.();
       this.#totalChanges += this.#windowChanges;
       this.#windowChanges = 0;
       this.#cancelCheck = this.#clock.schedule(WINDOW_MS, () => this.#check());
@@ -59,7 +53,7 @@ export class BulkLoad {
       this.#cancelCheck = undefined;
       this.#totalChanges = 0;
       this.#windowChanges = 0;
-      this.#listener.onEnd?.(changes);
+      this.#onEnd(changes);
     }
   }
 }

@@ -14,7 +14,7 @@ function addTasks(view: FactView, count: number, owner = "n1"): void {
 describe("a bulk load", () => {
   it("lasts while changes keep arriving in bulk, and then leaves no timer", async () => {
     const [clock, view, ends] = [fakeClock(), new FactView(), [] as number[]];
-    const load = new BulkLoad(view, clock, { onEnd: (changes) => ends.push(changes) });
+    const load = new BulkLoad(view, clock, (changes) => ends.push(changes));
     for (let step = 0; step < 10; step++) {
       addTasks(view, 250);
       await clock.advance(300);
@@ -22,23 +22,6 @@ describe("a bulk load", () => {
     }
     await clock.advance(2000);
     expect([load.isActive, ends, clock.pending()]).to.deep.equal([false, [2500], 0]);
-  });
-
-  it("reports its start and its end once", async () => {
-    const [clock, view, reports] = [fakeClock(), new FactView(), [] as boolean[]];
-    releaseAfterLoads(
-      view,
-      clock,
-      () => {},
-      (isLoading) => reports.push(isLoading),
-    );
-    for (let step = 0; step < 3; step++) {
-      addTasks(view, 500);
-      await clock.advance(900);
-    }
-    expect(reports).to.deep.equal([true]);
-    await clock.advance(2000);
-    expect(reports).to.deep.equal([true, false]);
   });
 
   it("is not started by steady churn", async () => {
