@@ -5,6 +5,7 @@ import { CniSource } from "../adapters/cni/source.ts";
 import { createDockerEngine } from "../adapters/docker/engine.ts";
 import type { PreviousReports } from "../adapters/docker/labels.ts";
 import { DockerSource } from "../adapters/docker/source.ts";
+import { PODMAN_FRAMEWORK } from "../adapters/file/podman-files.ts";
 import { FileSource } from "../adapters/file/source.ts";
 import { createMesosAgentSource, createMesosMasterSource } from "../adapters/mesos/create.ts";
 import { NomadSource } from "../adapters/nomad/source.ts";
@@ -13,6 +14,7 @@ import { describePodmanSocket } from "../adapters/podman/socket.ts";
 import { PodmanSource } from "../adapters/podman/source.ts";
 import type { Source } from "../adapters/source.ts";
 import { watchDirectory } from "../adapters/watch-directory.ts";
+import { findSource } from "../task.ts";
 import { type SourceOptions, TaskSources, type TaskSourcesOptions } from "./sources.ts";
 
 /** Timeout for Docker Engine API requests. */
@@ -23,10 +25,21 @@ type FactoryOptions = SourceOptions & { readonly nomad: NomadSource; readonly re
 
 /** Task source factories. Each returns undefined if its source is disabled. */
 const SOURCES: readonly ((options: FactoryOptions) => Source | undefined)[] = [
-  ({ config, agent, bootId, files, clock, random }) =>
+  ({ config, agent, bootId, files, clock, random, reported }) =>
     config.task_dir === ""
       ? undefined
-      : new FileSource({ directory: config.task_dir, agent, bootId, files, watch: watchDirectory, clock, random }),
+      : new FileSource({
+          directory: config.task_dir,
+          previous: reported.tasks.filter(
+            (task) => findSource(task) === "file" && task.framework.name !== PODMAN_FRAMEWORK,
+          ),
+          agent,
+          bootId,
+          files,
+          watch: watchDirectory,
+          clock,
+          random,
+        }),
   ({
     config,
     agent,

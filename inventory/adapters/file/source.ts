@@ -35,6 +35,8 @@ export interface FileSourceOptions extends Pick<Services, "files" | "clock" | "r
   /** The kernel's boot ID. Podman task files from other boots are ignored. */
   readonly bootId: string;
   readonly watch: WatchDirectory;
+  /** The tasks of this source before the agent restarted. A file that is invalid at the start keeps its share. */
+  readonly previous?: readonly Task[];
   /** Polling interval when no events arrive. Default: 10 s. */
   readonly pollIntervalMs?: number;
 }
@@ -50,11 +52,16 @@ export class FileSource implements Source {
   #problems = new Problems(() => {});
   #controller: Controller | undefined;
   #hasReported = false;
+  /** The previous run's tasks by ID, until the first report. */
+  readonly #previous: Map<string, Task>;
+  readonly #invalidAtStart: string[] = [];
   #unwatch = () => {};
   #watched: string | undefined;
 
   constructor(options: FileSourceOptions) {
-    this.#options = options;
+    const { previous, ...rest } = options;
+    this.#options = rest;
+    this.#previous = new Map(previous?.map((task) => [task.id, task]));
   }
 
   start(sink: SourceSink): void {
@@ -109,7 +116,21 @@ export class FileSource implements Source {
     for (const name of new Set(this.#fileStats.keys()).difference(new Set(names))) this.#forget(name);
     for (const name of names) this.#readIfChanged(name);
     this.#problems.clear("directory");
+    if (!this.#hasReported) this.#inherit();
     this.#report();
+  }
+
+  /** A task does not name its file, so the invalid files get the tasks that no other file defines. */
+  #inherit(): void {
+    const [first] = this.#invalidAtStart;
+    if (first !== undefined) {
+      for (const name of this.#fileStats.keys())
+        for (const { id } of this.#defined.definedIn(name)) this.#previous.delete(id);
+      const findFile = ({ id }: Task) => this.#invalidAtStart.find((name) => id.startsWith(`${stemOf(name)}.`));
+      for (const [name, tasks] of Map.groupBy(this.#previous.values(), (task) => findFile(task) ?? first))
+        this.#defined.set(name, tasks);
+    }
+    this.#previous.clear();
   }
 
   /** Renews the watch if the directory was replaced, because inotify follows the old inode. */
@@ -166,6 +187,7 @@ export class FileSource implements Source {
     const tasks = this.#read(name, stat);
     this.#fileStats.set(name, stat);
     if (tasks !== undefined) this.#defined.set(name, tasks);
+    else if (!this.#hasReported) this.#invalidAtStart.push(name);
   }
 
   /** Returns a file's tasks, or undefined if the file has disappeared or is invalid. Reports any error. */
@@ -184,8 +206,7 @@ export class FileSource implements Source {
   }
 
   #parseTasks(name: string, bytes: Uint8Array): readonly Task[] {
-    const stem = name.replace(/\.[^.]+$/, "");
-    const content = readDefinitions(bytes, stem, this.#options.agent);
+    const content = readDefinitions(bytes, stemOf(name), this.#options.agent);
     this.#reportInvalidTasks(name, "problem" in content ? [] : content.refused);
     if ("problem" in content) {
       const remedy = "correct the file; its tasks keep their last valid definitions";
@@ -217,7 +238,7 @@ export class FileSource implements Source {
     if (refused.length === 0) return [];
     const before = new Map(this.#defined.definedIn(name).map((task) => [task.id, task]));
     return refused.flatMap((problem) => {
-      const task = before.get(problem.id);
+      const task = before.get(problem.id) ?? this.#previous.get(problem.id);
       return task === undefined || (problem.name ?? task.name) !== task.name ? [] : task;
     });
   }
@@ -254,6 +275,10 @@ export class FileSource implements Source {
   #pathOf(name: string): string {
     return `${this.#options.directory}/${name}`;
   }
+}
+
+function stemOf(name: string): string {
+  return name.replace(/\.[^.]+$/, "");
 }
 
 function formatLocation(name: string, problem: FileProblem): string {

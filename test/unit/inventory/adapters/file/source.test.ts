@@ -1,10 +1,20 @@
-import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, unlinkSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  unlinkSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { FileSource } from "../../../../../inventory/adapters/file/source.ts";
 import type { Source } from "../../../../../inventory/adapters/source.ts";
 import { watchDirectory } from "../../../../../inventory/adapters/watch-directory.ts";
+import type { Task } from "../../../../../inventory/task.ts";
 import { linuxFiles } from "../../../../../kernel/system/file.ts";
 import { systemClock } from "../../../../../lib/clock.ts";
 import { RecordingSink } from "../../../../support/cluster/facts-sink.ts";
@@ -33,10 +43,10 @@ describe("the file source", () => {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  function start(pollIntervalMs = NEVER): void {
+  function start(pollIntervalMs = NEVER, previous: readonly Task[] = []): void {
     const clock = systemClock;
     const options = { directory, agent: AGENT, files: linuxFiles, watch: watchDirectory, clock, pollIntervalMs };
-    source = new FileSource({ ...options, bootId: "0123abcd-0000", random });
+    source = new FileSource({ ...options, bootId: "0123abcd-0000", random, previous });
     source.start(sink);
   }
 
@@ -62,6 +72,25 @@ describe("the file source", () => {
     define("podman-manual.yaml", "manual");
     start();
     await names("current", "manual");
+  });
+
+  it("keeps the tasks of invalid files across a restart, until each file is corrected", async () => {
+    for (const name of ["a", "b", "c", "d"]) define(`${name}.yaml`, name);
+    start();
+    await names("a", "b", "c", "d");
+    await source?.stop();
+    const previous = [...sink.tasks.values()];
+    for (const name of ["a.yaml", "b.yaml"]) write(name, "tasks: [");
+    write("c.yaml", "tasks: [{name: c, prots: []}]");
+    define("d.yaml", "renamed");
+    for (const name of ["a", "b", "c", "d"]) utimesSync(join(directory, `${name}.yaml`), 1, 1);
+    sink = new RecordingSink();
+    start(NEVER, previous);
+    await names("a", "b", "c", "renamed");
+    define("a.yaml", "corrected");
+    await names("b", "c", "corrected", "renamed");
+    for (const name of ["b.yaml", "c.yaml"]) unlinkSync(join(directory, name));
+    await names("corrected", "renamed");
   });
 
   it("lists every invalid file, until it is corrected", async () => {
