@@ -97,6 +97,13 @@ describeLab("the DNS process", function () {
     await waitForDnsProcess(lab, 1);
   });
 
+  it("keeps its broker, and so its sockets and redirects, after SIGTERM", async () => {
+    const dns = await waitForDnsProcess(lab, 1);
+    await signal(dns, "SIGTERM");
+    await publish("terminated", "9.0.77.7");
+    expect(brokerOf(await waitForDnsProcess(lab, 1))).to.deep.equal(brokerOf(dns));
+  });
+
   for (const name of ["SIGKILL", "SIGTERM", "SIGSTOP"] as const) {
     it(`returns and receives updates after ${name}`, async () => {
       const dns = await waitForDnsProcess(lab, 1);

@@ -62,7 +62,7 @@ export class DnsProcess {
     this.#self = identifySelf(options.child, options.supervised);
     this.#options = options;
     this.#staleSince = options.clock.now();
-    this.broker = new Broker(options, () => this.#ended.resolve());
+    this.broker = new Broker(options, () => this.#handleChildSignal());
   }
 
   /** Loads the tables of the previous process. Returns true if that process was an earlier run of this one. */
@@ -196,6 +196,12 @@ export class DnsProcess {
     this.#isServing = true;
     this.#syncRegistration();
     return true;
+  }
+
+  /** An agent would start another process anyway, and an orderly stop would let outside resolvers deny names meanwhile. */
+  #handleChildSignal(): void {
+    if (this.#isServing && this.#contact !== undefined) this.broker.child.kill();
+    else this.#ended.resolve();
   }
 
   #tick(): void {
