@@ -198,7 +198,7 @@ export class DnsProcess {
     return true;
   }
 
-  /** An agent would start another process anyway, and an orderly stop would let outside resolvers deny names meanwhile. */
+  /** An agent starts another process anyway. After an orderly stop, outside resolvers would deny names until then. */
   #handleChildSignal(): void {
     if (this.#isServing && this.#contact !== undefined) this.broker.child.kill();
     else this.#ended.resolve();
