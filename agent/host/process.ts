@@ -103,7 +103,8 @@ async function signalUntilGone(
   const deadline = performance.now() + limitMs;
   for (;;) {
     const remaining = find();
-    if (remaining.length === 0) return true;
+    // One search misses a process that starts during it, if its parent exits before it is examined.
+    if (remaining.length === 0 && find().length === 0) return true;
     for (const { pid, start } of remaining) {
       if (signaled.has(`${pid}:${start}`)) continue;
       signaled.add(`${pid}:${start}`);
