@@ -9,16 +9,13 @@ import { restAtFullLevel } from "../support/level.ts";
 import { type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
-/** Drains and pools are records of the cluster definition, and no longer facts. The changelog has the upgrade step. */
-const WITHDRAWN = /^(?:facts: |GET \/v1\/facts: \.facts)\[\]\.(?:kind = (?:drain|pool)$|body\.(?:at|document|target) )/;
-
 function itKeepsShapes(file: string, current: () => Shapes): void {
   for (const recording of Recording.containing(file)) {
     it(`keeps every key, type and enumerated value of release ${recording.release}`, () => {
       const missing = Object.entries(recording.json<Shapes>(file)).flatMap(([name, entries]) =>
         entries.filter((entry) => !current()[name]?.includes(entry)).map((entry) => `${name}: ${entry}`),
       );
-      expect(missing.filter((entry) => !WITHDRAWN.test(entry))).to.deep.equal([]);
+      expect(missing).to.deep.equal([]);
     });
   }
 }

@@ -379,11 +379,9 @@ describeDockers("two hosts with a Docker engine each", ["ping", "bridge"], funct
     expect(await run("both", "nslookup", "-type=a", "data.example.org", "198.51.100.1")).not.to.include("NXDOMAIN");
     const address = await resolve("both", vip("foreign"));
     expect(await get("inside", address)).to.include("No route to host");
-    // The probes of a trace have time limits, which a busy machine can exceed.
-    await retry(async () => {
-      const { stdout, stderr } = await lab.tryCommand(1, "trace", "--from", "inside", `${address}:80`);
-      expect((stdout + stderr).replace(/^ +ok .*\n/gm, "")).to.include("L4LB_SHARED=true");
-    });
+    const trace = await lab.tryCommand(1, "trace", "--from", "inside", `${address}:80`);
+    // Without the working hops, a truncated failure message still shows the cause.
+    expect((trace.stdout + trace.stderr).replace(/^ +ok .*\n/gm, "")).to.include("L4LB_SHARED=true");
   });
 
   // A lab's engine has its own mount namespace, so the agent cannot open the sandbox at the path that Docker reports.
