@@ -32,8 +32,7 @@ function servePlugin(name: PluginName): never {
       clock: systemClock,
     },
   );
-  // The build profiles a run without a command, and Bun writes the profile only during a normal exit.
-  return process.env["CNI_COMMAND"] === undefined ? process.exit(status) : exitNow(status);
+  return exitNow(status);
 }
 
 /**

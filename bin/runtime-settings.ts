@@ -9,6 +9,7 @@ export const RUNTIME_SETTINGS: Readonly<Record<string, string>> = {
   BUN_JSC_largeHeapGrowthFactor: "1.12",
   // This ratio must be below the heap growth set above (0.12), or every collection would be a full collection.
   BUN_JSC_minEdenToOldGenerationRatio: "0.04",
+  // The next three settings affect only a cross-compiled executable, which has a JIT compiler.
   // With the default of 64,000, the top-tier compiler spends a quarter of a large load's CPU time on code that is about
   // to go idle. Code that stays hot, such as the DNS workers' loop, still reaches that tier within a second.
   BUN_JSC_thresholdForFTLOptimizeAfterWarmUp: "1000000",

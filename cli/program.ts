@@ -61,8 +61,6 @@ function rewriteHelpRequest(args: readonly string[]): readonly string[] {
 
 /** Builds a command tree and runs it with this process's arguments and environment. */
 export async function runProcess(build: (app: App, args: readonly string[]) => Command): Promise<void> {
-  // The executable starts with a JIT policy tuned for short plugin calls. Restore the normal policy.
-  Bun.unsafe.setJITPolicy(1);
   guardOutput();
   const [args, app] = [process.argv.slice(2), createApp(FEATURES, terminal, process.env)];
   const status = await runProgram(build(app, args), args, app);

@@ -41,11 +41,11 @@ function parseSelection<T extends string>(names: string, all: readonly T[]): T[]
 }
 
 /** Returns the native executable, or cross-compiles one for another architecture. */
-function prepareExecutable(arch: Arch): string {
+async function prepareExecutable(arch: Arch): Promise<string> {
   if (arch === process.arch) return join(DIST, "dcos-net");
   const path = join(DIST, `dcos-net-${arch}`);
   const bun = fetchBunRuntime(arch === "arm64" ? "aarch64" : "x64");
-  compile(path, arch, [`--target=bun-linux-${arch}`, `--compile-executable-path=${bun}`]);
+  await compile(path, arch, { target: `bun-linux-${arch}`, executablePath: bun });
   return path;
 }
 
@@ -54,7 +54,7 @@ if (!/^[1-9]$/.test(values.level)) throw new Error("--level must be a number fro
 const to = resolve(values.to);
 mkdirSync(to, { recursive: true });
 for (const arch of parseSelection(values.arch, ARCHES)) {
-  const executable = prepareExecutable(arch);
+  const executable = await prepareExecutable(arch);
   for (const kind of parseSelection(values.kind, ["archive", "deb", "rpm", "image"])) {
     const work = mkdtempSync(join(DIST, "packing-"));
     try {

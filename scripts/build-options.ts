@@ -1,26 +1,36 @@
-/**
- * Compiler options, shared with the startup benchmark's baseline program. For the rationale, see
- * docs/internals/decisions.md#one-executable-compiled-by-bun.
- */
-export const OPTIONS: readonly string[] = [
-  "--compile",
-  "--minify",
-  // Embed source maps, which Bun reads only to format a stack trace.
-  "--sourcemap",
-  // Bun would replace these names in CommonJS packages with absolute paths of the build machine.
-  '--define=__dirname="/$bunfs/root"',
-  '--define=__filename="/$bunfs/root/dcos-net"',
-  "--bytecode",
-  "--format=esm",
-  // Split the bundle, so that a plugin call loads only the code it needs.
-  "--splitting",
-  // Plugin calls are too short to benefit from the JIT. The agent and CLI restore the normal policy.
-  "--compile-jit-policy=100",
-  // Fail the build on unresolved imports, unless the specifier is computed at run time.
-  "--allow-unresolved=<empty>",
-  // A program that runs as root must not load settings or code from its working directory.
-  "--no-compile-autoload-dotenv",
-  "--no-compile-autoload-bunfig",
-  "--no-compile-autoload-tsconfig",
-  "--no-compile-autoload-package-json",
-];
+/** dockerode loads these for SSH and BuildKit, which dcos-net does not use. They would embed the checkout's path. */
+const UNUSED_MODULES = /\/node_modules\/(?:docker-modem\/lib\/ssh|dockerode\/lib\/(?:session|buildkit))\.js$/;
+
+const OMIT_UNUSED_MODULES: Bun.BunPlugin = {
+  name: "omit unused modules",
+  setup: (build) => void build.onLoad({ filter: UNUSED_MODULES }, () => ({ contents: "module.exports = {};" })),
+};
+
+/** Selects another architecture, and the Bun runtime for it. */
+export type CrossTarget = Required<Pick<Bun.CompileBuildOptions, "target" | "executablePath">>;
+
+/** For the reasons behind these options, see docs/internals/decisions.md#the-executable-is-machine-code. */
+export function selectBuildOptions(outfile: string, cross?: CrossTarget): Omit<Bun.BuildConfig, "entrypoints"> {
+  const compile = {
+    outfile,
+    // A program that runs as root must not load settings or code from its working directory.
+    autoloadDotenv: false,
+    autoloadBunfig: false,
+    autoloadTsconfig: false,
+    autoloadPackageJson: false,
+  };
+  const plugins = [OMIT_UNUSED_MODULES];
+  // The agent parses packets as root, so no index check may depend on a proof by the compiler.
+  if (cross === undefined) return { plugins, compile: { ...compile, aot: true, aotHarden: "bounds-checks" } };
+  return {
+    plugins,
+    compile: { ...compile, ...cross },
+    bytecode: true,
+    format: "esm",
+    minify: true,
+    // Bun reads the embedded source maps only to format a stack trace.
+    sourcemap: "linked",
+    // A plugin call loads only the code that it needs.
+    splitting: true,
+  };
+}

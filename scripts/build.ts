@@ -32,7 +32,7 @@ function link(): void {
 }
 
 mkdirSync(join(ROOT, "dist"), { recursive: true });
-const bundledFiles = [...(await buildPage()), ...compile(EXECUTABLE)];
+const bundledFiles = [...(await buildPage()), ...(await compile(EXECUTABLE))];
 writeFileSync(join(ROOT, NOTICES), generateNotices(bundledFiles));
 writeFileSync(join(ROOT, SBOM), generateSbom(bundledFiles));
 link();

@@ -52,6 +52,7 @@ export function createRedactor({ names, ranges }: RedactOptions): (text: string)
     ...sorted.map(namePattern),
   ];
   // Replace all identifiers in one pass: a second pass could mistake an alias for a hostname.
+  // bun-ignore TS100058 The names come from the cluster.
   const identifier = new RegExp(patterns.join("|"), "g");
   return (text) =>
     redactPasswords(text)

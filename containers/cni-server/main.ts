@@ -44,7 +44,6 @@ interface CallStats {
  * status as a line of JSON. It runs until its standard input closes, which happens when the agent exits.
  */
 export async function main(): Promise<void> {
-  Bun.unsafe.setJITPolicy(1);
   const kernel = openLinux();
   const host = { kernel: () => kernel, deleteLink: deleteLinkPromptly, files: linuxFiles, clock: systemClock };
   const stats: CallStats = { calls: { served: 0, declined: 0, other_mount_namespace: 0 } };

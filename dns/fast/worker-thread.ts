@@ -117,6 +117,7 @@ export class WorkerThread {
 
   #start(): Worker {
     const { table, recursion, onDeferred, onFailure } = this.#options;
+    // bun-ignore TS100082 scripts/compile.ts lists the script as an entry point.
     const thread = new Worker(workerUrl);
     const [nodeQueries, containerQueries] = [new QueryRing(), new QueryRing()];
     const drainRings = (): void => {

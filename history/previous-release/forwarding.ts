@@ -20,5 +20,6 @@ export function mayHaveEnabledForwarding(kernel: Kernel, family: Family): boolea
 function hasRoutingFirewall({ nftables }: Kernel, family: Family): boolean {
   const chains = nftables.outline(IP_KEYWORD[family], "filter")?.chains ?? [];
   if (chains.some(({ name, dropping }) => name === "FORWARD" && dropping)) return true;
+  // bun-ignore TS100058 The pattern depends on the family.
   return new RegExp(`nfproto ipv${family} .*\\bmasquerade\\b`).test(nftables.table("inet", "firewalld") ?? "");
 }

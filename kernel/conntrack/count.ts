@@ -44,6 +44,7 @@ export async function countInWorker(socket: Netlink, only?: FlowDestination): Pr
 }
 
 function startWorker(): Worker {
+  // bun-ignore TS100082 scripts/compile.ts lists the script as an entry point.
   const thread = new Worker(SCRIPT, { smol: true });
   thread.onmessage = ({ data }: MessageEvent<CountReply>) => pending.get(data.descriptor)?.(data);
   thread.onerror = ({ message }) => {

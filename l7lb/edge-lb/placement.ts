@@ -136,6 +136,7 @@ function parseConstraint(words: readonly string[]): Constraint {
   const match = (source: string | undefined, isNegated = false): Constraint => {
     if (source === undefined) throw constraintError(words, "the operator needs a value");
     try {
+      // bun-ignore TS100058 The pattern comes from the pool.
       return { kind: "match", field, pattern: new RegExp(`^(?:${source})$`), isNegated };
     } catch {
       throw constraintError(words, "the value is not a valid regular expression");

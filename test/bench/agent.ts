@@ -10,7 +10,7 @@ import { type Benchmark, type Measurement, type Sample, summarize } from "./meas
 
 /** Long enough to include one full reconciliation of the overlay. */
 const RUN: Request = { seconds: 30 };
-/** Warm-up time for the JIT to compile the agent's idle code paths. */
+/** Covers the work that follows a join, such as the release of memory. */
 const WARM_UP: Request = { seconds: 60 };
 const SCALE_ROUNDS = 3;
 const SCALE_NODES = 10_000;

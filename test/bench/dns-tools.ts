@@ -1,6 +1,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { RUNTIME_SETTINGS } from "../../bin/runtime-settings.ts";
+import { compileProgram } from "./compiled.ts";
 import { benchName } from "./dns-names.ts";
 import { linesOf } from "./lines.ts";
 
@@ -41,7 +42,8 @@ export interface Started {
 
 /** Runs dns-server.ts in a child process with these arguments. */
 export async function startDnsServer(...given: readonly (string | number)[]): Promise<Started> {
-  const server = Bun.spawn([process.execPath, join(import.meta.dir, "dns-server.ts"), ...given.map(String)], {
+  const program = await compileProgram("test/bench/dns-server.ts", "dns/fast/worker.ts");
+  const server = Bun.spawn([program, ...given.map(String)], {
     stdio: ["pipe", "pipe", "inherit"],
     env: { ...RUNTIME_SETTINGS, ...process.env },
   });

@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { compileProgram } from "./compiled.ts";
 import { type Benchmark, budgetUsage, type Measurement, summarize } from "./measurement.ts";
 import type { Cost, Reader } from "./refusals-reader.ts";
 
@@ -73,9 +74,10 @@ export const REFUSALS: Benchmark = {
 
 async function measure([title, reader, generate, refusal]: Input, path: string, runs: number): Promise<Measurement[]> {
   writeFileSync(path, generate());
+  const program = await compileProgram("test/bench/refusals-reader.ts");
   const costs: Cost[] = [];
   while (costs.length < runs) {
-    const cost: Cost = await Bun.$`${process.execPath} ${import.meta.dir}/refusals-reader.ts ${reader} ${path}`.json();
+    const cost: Cost = await Bun.$`${program} ${reader} ${path}`.json();
     const isExpected = refusal === undefined ? cost.refusal === undefined : cost.refusal?.includes(refusal);
     if (!isExpected) throw new Error(`${title}: ${cost.refusal ?? "the input was accepted"}`);
     costs.push(cost);

@@ -1,7 +1,6 @@
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
-import { OPTIONS } from "../../scripts/build-options.ts";
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
+import { compileProgram } from "./compiled.ts";
 import { type Benchmark, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
 
@@ -13,37 +12,23 @@ export const STARTUP: Benchmark = {
   runs: 300,
   whyNot: () => (existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing; run make build"),
   run: async (runs) => {
-    const directory = mkdtempSync(join(tmpdir(), "dcos-net-bench-"));
-    try {
-      const hello = compileHello(directory);
-      const { dcosNet, baseline } = await paired(
-        runs,
-        () => timeOf([EXECUTABLE], { CNI_COMMAND: "VERSION" }, '{"cniVersion":"1.0.0"}'),
-        () => timeOf([hello], {}, ""),
-      );
-      return [
-        {
-          name: "Startup, CNI VERSION",
-          reference: "compiled hello world",
-          dcosNet: summarize(dcosNet),
-          baseline: summarize(baseline),
-          budget: { ratio: 1.3 },
-        },
-      ];
-    } finally {
-      rmSync(directory, { recursive: true, force: true });
-    }
+    const hello = await compileProgram("test/bench/hello.ts");
+    const { dcosNet, baseline } = await paired(
+      runs,
+      () => timeOf([EXECUTABLE], { CNI_COMMAND: "VERSION" }, '{"cniVersion":"1.0.0"}'),
+      () => timeOf([hello], {}, ""),
+    );
+    return [
+      {
+        name: "Startup, CNI VERSION",
+        reference: "compiled hello world",
+        dcosNet: summarize(dcosNet),
+        baseline: summarize(baseline),
+        budget: { ratio: 1.3 },
+      },
+    ];
   },
 };
-
-function compileHello(directory: string): string {
-  const outfile = join(directory, "hello");
-  writeFileSync(join(directory, "hello.ts"), 'console.log("hello");\n');
-  const command = [process.execPath, "build", ...OPTIONS, `--outfile=${outfile}`, join(directory, "hello.ts")];
-  const { exitCode, stderr } = Bun.spawnSync(command);
-  if (exitCode !== 0) throw new Error(stderr.toString());
-  return outfile;
-}
 
 /** Returns a command's duration in milliseconds, including process creation and exit. */
 function timeOf(command: string[], env: Record<string, string>, stdin: string): number {

@@ -214,7 +214,7 @@ write_agent_config() {
   # Incomplete input is the only known way to provoke an internal error.
   run "$PROGRAM" dns bridge <<<'{}'
   [[ "${lines[0]}" == *"internal error"* ]]
-  [[ "${lines[2]}" =~ \(([a-z][a-z0-9/-]*\.ts):([0-9]+): ]]
+  [[ "${lines[2]}" =~ \(\./([a-z][a-z0-9/-]*\.ts):([0-9]+): ]]
   sed -n "${BASH_REMATCH[2]}p" "$BATS_TEST_DIRNAME/../../${BASH_REMATCH[1]}" | grep -F endpoints.flatMap
 }
 

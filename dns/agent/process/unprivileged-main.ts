@@ -18,7 +18,6 @@ import { selectDnsUser } from "./user.ts";
  * user might be unable to load the executable or its libraries.
  */
 export async function main(): Promise<void> {
-  Bun.unsafe.setJITPolicy(1);
   // The kernel has named the process after /proc/self/exe.
   setProcessName("dcos-net");
   await preloadWorker();

@@ -1,0 +1,2 @@
+// The baseline of startup.ts.
+console.log("hello");
