@@ -9,7 +9,7 @@ import { MESOS_DNS_PORT, MESOS_ZONE } from "../mesos/zone.ts";
 
 const MAX_MASTERS = 8;
 /** `leader.mesos` must change within 5 s of an election, and the masters need a part of that time. */
-const MAX_TTL_SECONDS = 3;
+const MAX_TTL_SECONDS = 2;
 
 export function servesMesosDns({ fact }: NodeView): boolean {
   return fact.body.mesosDns ?? inferMesosDns(fact.body);
