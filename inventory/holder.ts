@@ -1,3 +1,4 @@
+import { memoWeak } from "../lib/collections/memo.ts";
 import { NOMAD_RUNTIME } from "../lib/host/container-records.ts";
 import { compareText } from "../lib/text/compare.ts";
 import { PODMAN_FRAMEWORK } from "./adapters/file/podman-files.ts";
@@ -38,12 +39,23 @@ export function chooseHolder(
 }
 
 /** Returns the tasks of the workload's pod that share its addresses, first task first, or else only the workload. */
-export function listPodMembers(inventory: Inventory, workload: Workload, addresses: readonly string[]): Workload[] {
+export function listPodMembers(
+  inventory: Inventory,
+  workload: Workload,
+  addresses: readonly string[],
+): readonly Workload[] {
   const [address] = addresses;
   if (workload.pod === undefined || address === undefined) return [workload];
-  const members = inventory.claimants(address).filter(({ pod, state }) => pod === workload.pod && state !== "terminal");
-  return members.length === 0 ? [workload] : members.sort((a, b) => compareText(a.id, b.id));
+  return groupByPod(inventory.claimants(address)).get(workload.pod) ?? [workload];
 }
+
+/** Each of a thousand members may ask for the others. */
+const groupByPod = memoWeak((claimants: readonly Workload[]) =>
+  Map.groupBy(
+    claimants.filter(({ state }) => state !== "terminal").sort((a, b) => compareText(a.id, b.id)),
+    ({ pod }) => pod,
+  ),
+);
 
 /** A task file that describes a Nomad allocation or a Podman container takes precedence, as for any CNI container. */
 function detailOf({ kind, runtime }: Workload): number {

@@ -39,7 +39,7 @@ export interface Workload extends Flagged {
   readonly health: Health;
   /** When the state began or was observed, as Unix time in milliseconds. */
   readonly since: number;
-  /** Equal for the tasks of a Mesos pod, which share their addresses. */
+  /** Workloads that have the same address and the same value here run in one network namespace. */
   readonly pod: string | undefined;
   /** The registrations for task names, virtual IPs and routes. A Podman container has one for each alias. */
   readonly tasks: readonly RegisteredTask[];

@@ -2,6 +2,7 @@ import { listPodMembers } from "../inventory/holder.ts";
 import type { WorkloadKind } from "../inventory/record.ts";
 import type { TaskPort } from "../inventory/task.ts";
 import type { Inventory, Workload, WorkloadAddress } from "../inventory/workload.ts";
+import { memoWeak } from "../lib/collections/memo.ts";
 import { NOMAD_RUNTIME } from "../lib/host/container-records.ts";
 import type { Origin, Subject, SubjectPort } from "./model.ts";
 
@@ -31,10 +32,11 @@ export function listSubjects(
   return [...Map.groupBy(held, ({ network }) => network)].map(([network, entries]) => {
     const addresses = entries.map(({ address }) => address);
     const members = listPodMembers(inventory, workload, addresses);
-    const ports = inventory.withHostPorts(listDeclaredPorts(members), workload.id, addresses);
+    const pod = members.length > 1 ? mergePod(members) : undefined;
+    const ports = inventory.withHostPorts(pod?.ports ?? listDeclaredPorts(workload), workload.id, addresses);
     return {
       ...describeWorkload(workload),
-      ...(members.length > 1 && mergePod(members)),
+      ...pod,
       id: `${workload.id}@${network ?? ""}`,
       addresses,
       ports: selectContainerPorts(ports),
@@ -68,7 +70,7 @@ export function describeWorkload(workload: Workload): IndexedSubject {
     ...(origin && { origin }),
     omittedLabels,
     addresses: NONE,
-    ports: selectContainerPorts(listDeclaredPorts([workload])),
+    ports: selectContainerPorts(listDeclaredPorts(workload)),
   };
 }
 
@@ -89,19 +91,16 @@ function locate({ tasks }: Workload, entry: WorkloadAddress): Omit<WorkloadAddre
   return listed.path === "conflict" ? undefined : { address: listed.address, network: listed.network };
 }
 
-/** Gives a pod the labels and groups of all its tasks. In a conflict, the first task's label is used. */
-function mergePod(members: readonly Workload[]): Pick<IndexedSubject, "labels" | "groups" | "omittedLabels"> {
-  return {
-    labels: Object.fromEntries(members.toReversed().flatMap(({ labels }) => Object.entries(labels))),
-    groups: [...new Set(members.flatMap(({ networkGroups }) => networkGroups))].sort(),
-    omittedLabels: Math.max(...members.map(({ omittedLabels }) => omittedLabels)),
-  };
-}
+/** Gives a pod the labels, groups and ports of all its tasks. In a conflict, the first task's label is used. */
+const mergePod = memoWeak((members: readonly Workload[]) => ({
+  labels: Object.fromEntries(members.toReversed().flatMap(({ labels }) => Object.entries(labels))),
+  groups: [...new Set(members.flatMap(({ networkGroups }) => networkGroups))].sort(),
+  omittedLabels: Math.max(...members.map(({ omittedLabels }) => omittedLabels)),
+  ports: [...new Map(members.flatMap(listDeclaredPorts).map((port) => [JSON.stringify(port), port])).values()],
+}));
 
-function listDeclaredPorts(members: readonly Workload[]): readonly TaskPort[] {
-  const lists = members.map(({ tasks }) => tasks[0]?.body.ports ?? NONE);
-  if (lists.length === 1) return lists[0] ?? NONE;
-  return [...new Map(lists.flat().map((port) => [JSON.stringify(port), port])).values()];
+function listDeclaredPorts({ tasks }: Workload): readonly TaskPort[] {
+  return tasks[0]?.body.ports ?? NONE;
 }
 
 /** Shares the task's list if possible, to save memory. */

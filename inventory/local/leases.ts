@@ -1,4 +1,5 @@
 import type { Cancel } from "../../lib/clock.ts";
+import { memoWeak } from "../../lib/collections/memo.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type Controller, startController } from "../../lib/scheduling/controller.ts";
 import { REST_MS } from "../../lib/scheduling/rest.ts";
@@ -423,13 +424,15 @@ function addHostPorts(known: readonly HostPorts[], address: string, ranges: read
 function copyIdentity(owner: Workload, owned: readonly string[], inventory: Inventory): ContainerIdentity {
   const { group, service, selector } = owner;
   const { framework = group, name = service } = selector ?? {};
-  const members = listPodMembers(inventory, owner, owned);
-  const identity = extractIdentity(
+  return { framework, name, group, service, ...mergeIdentities(listPodMembers(inventory, owner, owned)) };
+}
+
+const mergeIdentities = memoWeak((members: readonly Workload[]) => ({
+  identity: extractIdentity(
     members.toReversed().flatMap(({ labels }) => Object.entries(labels)),
     members.flatMap(({ networkGroups }) => networkGroups),
-  );
-  return { framework, name, group, service, identity };
-}
+  ),
+}));
 
 /** Other nodes can use the addresses of these networks for other containers. */
 function describeLocalContainer({ id, local = [] }: LocalContainer): Lease {

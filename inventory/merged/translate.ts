@@ -38,13 +38,20 @@ export function translate(report: WorkloadReport, tasks: readonly RegisteredTask
     state: readState(body),
     health: task?.health ?? container?.health ?? "unknown",
     since: task?.at ? task.at / 1000 : report.observedAt,
-    pod: task?.executor && `${task.agent.id}/${task.framework.id}/${task.executor}`,
+    pod: findPod(report),
     tasks,
     container,
   };
   const flagged = isReachable(report) ? workload : markUnreachable(workload);
   const ranges = body.hostPorts?.flatMap((each) => each.ranges);
   return ranges === undefined ? flagged : deferHostPorts(flagged, ranges);
+}
+
+/** A node's task files describe one container wherever they list the same address. */
+function findPod({ owner, body }: WorkloadReport): string | undefined {
+  const [task] = body.tasks;
+  if (task?.executor) return `${task.agent.id}/${task.framework.id}/${task.executor}`;
+  return body.names.runtime === "file" && task?.mode !== "host" ? owner : undefined;
 }
 
 export function summarize(report: WorkloadReport): WorkloadSummary {

@@ -1,8 +1,9 @@
 import { expect } from "chai";
 import { chooseHolder } from "../../../inventory/holder.ts";
 import type { Workload } from "../../../inventory/workload.ts";
+import { findSubjects } from "../../../policy/subjects.ts";
 import { sampleTask, taskFact } from "../../support/cluster/facts.ts";
-import { viewWith } from "../../support/cluster/inventory.ts";
+import { localTaskFact, viewWith } from "../../support/cluster/inventory.ts";
 
 const ADDRESS = "9.0.1.6";
 
@@ -37,5 +38,23 @@ describe("an address with many claimants", () => {
     const inventory = shareAddress(100);
     expect(inventory.claimants(ADDRESS)).to.have.length(100).and.equal(inventory.claimants(ADDRESS));
     expect(inventory.at(ADDRESS)).to.equal(inventory.claimants(ADDRESS).find(({ instance }) => instance === "site-7"));
+  });
+});
+
+describe("the tasks in a node's files that have the same address", () => {
+  const describeTask = (name, observedAt) => {
+    const identity = { labels: { [name]: "yes" }, groups: [name] };
+    const ports = [{ protocol: "tcp", container: observedAt, vips: [] }];
+    return { ...localTaskFact("n1", "file", "shop", { id: name, name, identity, ports }), observedAt };
+  };
+
+  it("are one container with all their labels, groups and ports, whichever was published last", () => {
+    const { inventory } = viewWith(describeTask("api", 1000), describeTask("web", 2000)).snapshot();
+    expect(inventory.at(ADDRESS)?.service).to.equal("api");
+    for (const workload of inventory.claimants(ADDRESS)) {
+      const [subject] = findSubjects(inventory, workload);
+      expect(subject).to.deep.include({ name: "api", labels: { api: "yes", web: "yes" }, groups: ["api", "web"] });
+      expect(subject.ports.map(({ container }) => container)).to.deep.equal([1000, 2000]);
+    }
   });
 });
