@@ -72,8 +72,9 @@ interface FileDefinition {
 /** An invalid task definition. */
 export interface RefusedTask {
   readonly error: ShapeError;
-  /** Used to find the task's last valid definition. */
+  /** These two find the task's last valid definition. */
   readonly id: string;
+  readonly frameworkId: string;
   /** Undefined if the name is missing or is not a string. */
   readonly name: string | undefined;
 }
@@ -155,7 +156,7 @@ export function parseTaskDefinitions(content: unknown, stem: string, agent: Loca
       tasks.set(id, shareTaskFields(parsedTask));
     } catch (error) {
       if (!(error instanceof ShapeError)) throw error;
-      refused.push({ error, id, name: readString(entry, "name") });
+      refused.push({ error, id, frameworkId: framework.id, name: readString(entry, "name") });
     }
   }
   return { tasks: [...tasks.values()], refused };

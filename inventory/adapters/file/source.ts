@@ -4,7 +4,7 @@ import { type Controller, startController } from "../../../lib/scheduling/contro
 import { REST_MS } from "../../../lib/scheduling/rest.ts";
 import type { Services } from "../../../lib/services.ts";
 import type { FileStat } from "../../../lib/storage/files.ts";
-import type { Task } from "../../task.ts";
+import { keyOfTask, type Task, taskKey } from "../../task.ts";
 import type { LocalAgent } from "../agent.ts";
 import { Problems } from "../problems.ts";
 import { isEmptyDelta, type Source, type SourceSink } from "../source.ts";
@@ -52,7 +52,7 @@ export class FileSource implements Source {
   #problems = new Problems(() => {});
   #controller: Controller | undefined;
   #hasReported = false;
-  /** The previous run's tasks by ID, until the first report. */
+  /** The previous run's tasks by key, until the first report. */
   readonly #previous: Map<string, Task>;
   readonly #invalidAtStart: string[] = [];
   #unwatch = () => {};
@@ -61,7 +61,7 @@ export class FileSource implements Source {
   constructor(options: FileSourceOptions) {
     const { previous, ...rest } = options;
     this.#options = rest;
-    this.#previous = new Map(previous?.map((task) => [task.id, task]));
+    this.#previous = new Map(previous?.map((task) => [keyOfTask(task), task]));
   }
 
   start(sink: SourceSink): void {
@@ -125,7 +125,7 @@ export class FileSource implements Source {
     const [first] = this.#invalidAtStart;
     if (first !== undefined) {
       for (const name of this.#fileStats.keys())
-        for (const { id } of this.#defined.definedIn(name)) this.#previous.delete(id);
+        for (const task of this.#defined.definedIn(name)) this.#previous.delete(keyOfTask(task));
       const findFile = ({ id }: Task) => this.#invalidAtStart.find((name) => id.startsWith(`${stemOf(name)}.`));
       for (const [name, tasks] of Map.groupBy(this.#previous.values(), (task) => findFile(task) ?? first))
         this.#defined.set(name, tasks);
@@ -238,7 +238,8 @@ export class FileSource implements Source {
     if (refused.length === 0) return [];
     const before = new Map(this.#defined.definedIn(name).map((task) => [task.id, task]));
     return refused.flatMap((problem) => {
-      const task = before.get(problem.id) ?? this.#previous.get(problem.id);
+      const { id, frameworkId } = problem;
+      const task = before.get(id) ?? this.#previous.get(taskKey({ frameworkId, taskId: id }));
       return task === undefined || (problem.name ?? task.name) !== task.name ? [] : task;
     });
   }

@@ -16,10 +16,7 @@ export interface FileProblem {
 }
 
 /** An error that invalidates one task. */
-export interface TaskProblem extends FileProblem {
-  readonly id: string;
-  readonly name: string | undefined;
-}
+export interface TaskProblem extends FileProblem, Omit<RefusedTask, "error"> {}
 
 export type FileContent =
   { readonly tasks: readonly Task[]; readonly refused: readonly TaskProblem[] } | { readonly problem: FileProblem };
@@ -42,7 +39,7 @@ export function readDefinitions(bytes: Uint8Array, stem: string, agent: LocalAge
 }
 
 /** Looks the position up on demand, because only a few of a file's invalid tasks are reported. */
-function toTaskProblem({ error, id, name }: RefusedTask, document: Document): TaskProblem {
+function toTaskProblem({ error, ...task }: RefusedTask, document: Document): TaskProblem {
   return {
     get line() {
       return document.positionOf(error.at).line;
@@ -52,7 +49,6 @@ function toTaskProblem({ error, id, name }: RefusedTask, document: Document): Ta
     },
     key: error.at,
     reason: error.problem,
-    id,
-    name,
+    ...task,
   };
 }

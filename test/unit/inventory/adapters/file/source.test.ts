@@ -93,6 +93,19 @@ describe("the file source", () => {
     await names("corrected", "renamed");
   });
 
+  it("keeps an invalid task across a restart if another framework has a task with its ID", async () => {
+    for (const name of ["a", "b"]) write(`${name}.yaml`, `{framework: ${name}, tasks: [{id: one, name: ${name}}]}`);
+    start();
+    await names("a", "b");
+    await source?.stop();
+    const previous = [...sink.tasks.values()];
+    write("a.yaml", "tasks: [");
+    for (const name of ["a", "b"]) utimesSync(join(directory, `${name}.yaml`), 1, 1);
+    sink = new RecordingSink();
+    start(NEVER, previous);
+    await names("a", "b");
+  });
+
   it("lists every invalid file, until it is corrected", async () => {
     const listFiles = () => source?.listTaskProblems?.().map(({ message }) => /\w\.yaml/.exec(message)?.[0]);
     for (const name of ["a.yaml", "b.yaml"]) write(name, "tasks: [");
