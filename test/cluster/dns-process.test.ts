@@ -104,6 +104,14 @@ describeLab("the DNS process", function () {
     expect(brokerOf(await waitForDnsProcess(lab, 1))).to.deep.equal(brokerOf(dns));
   });
 
+  it("is restarted by its supervisor, without an orderly stop, after SIGTERM to the broker", async () => {
+    const dns = await waitForDnsProcess(lab, 1);
+    await signal(brokerOf(dns), "SIGTERM");
+    await until(() => !isAlive(dns), "the process has ended");
+    await publish("restarted", "9.0.77.8");
+    expect((await waitForDnsProcess(lab, 1)).supervised).to.deep.equal(dns.supervised);
+  });
+
   for (const name of ["SIGKILL", "SIGTERM", "SIGSTOP"] as const) {
     it(`returns and receives updates after ${name}`, async () => {
       const dns = await waitForDnsProcess(lab, 1);

@@ -1,6 +1,7 @@
 import { bootId, identifyProcess, isAlive } from "../../../agent/host/process.ts";
 import { messageOf, tryOr } from "../../../lib/error.ts";
 import { startTimer } from "../../../lib/scheduling/controller.ts";
+import { pollUntil } from "../../../lib/scheduling/poll.ts";
 import { ProblemRegistry } from "../../../lib/scheduling/problems.ts";
 import type { Files } from "../../../lib/storage/files.ts";
 import type { ProcessReport } from "../../process/channel.ts";
@@ -32,6 +33,7 @@ const MAX_SAVE_PAUSE_MS = 30_000;
 const STOP_TIMEOUT_MS = 15_000;
 /** A restarted process that does not serve by this time is killed. */
 const RESTART_TIMEOUT_MS = 15_000;
+const SUPERVISOR_EXIT_MS = 1000;
 /** The pause prevents a busy loop if the process keeps crashing. */
 const MIN_RESTART_GAP_MS = 1000;
 
@@ -196,6 +198,16 @@ export class DnsProcess {
     this.#isServing = true;
     this.#syncRegistration();
     return true;
+  }
+
+  /**
+   * Returns false if only the broker has received SIGTERM while an agent is connected. An orderly stop signals the
+   * whole process group, and so also ends the supervisor.
+   */
+  isStopIntended(): Promise<boolean> {
+    const { clock, supervised } = this.#options;
+    const isIntended = () => !this.#isServing || this.#contact === undefined || !isAlive(supervised.supervisor);
+    return pollUntil(clock, SUPERVISOR_EXIT_MS, isIntended);
   }
 
   /** An agent starts another process anyway. After an orderly stop, outside resolvers would deny names until then. */

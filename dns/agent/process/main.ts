@@ -42,8 +42,14 @@ export async function main(): Promise<void> {
   const crash = await run(runDir, { supervisor, slot, identity }).catch((error: unknown) =>
     error instanceof NetError ? error.message : stackOf(error),
   );
-  if (crash !== undefined) writeAll(2, "standard error", `${crash}\n`);
-  exitNow(crash === undefined ? 0 : 1);
+  if (crash !== undefined) fail(crash);
+  exitNow(0);
+}
+
+/** The supervisor restarts the broker, and passes it the reason. */
+function fail(reason: string): never {
+  writeAll(2, "standard error", `${reason}\n`);
+  return exitNow(1);
 }
 
 async function run(runDir: string, supervised: Supervision): Promise<string | undefined> {
@@ -74,7 +80,9 @@ async function run(runDir: string, supervised: Supervision): Promise<string | un
     table: containerTable(supervised.slot),
     findEngineRoot: (socket) => engineRoots.getOrInsertComputed(socket, () => createEngineRootFinder(socket, clock))(),
   });
-  const shutdown = new Promise<void>((resolve) => process.on("SIGTERM", () => resolve()));
+  const { promise: shutdown, resolve: shutDown } = Promise.withResolvers<void>();
+  // After an orderly stop, outside resolvers would deny names until the agent has started another process.
+  process.on("SIGTERM", async () => ((await dns.isStopIntended()) ? shutDown() : fail("the broker received SIGTERM")));
   const failure = process.env[FAILURE_VARIABLE];
   const logRestart = (problem: string): void => log.error("the DNS process failed and was restarted", { problem });
   if (failure !== undefined) logRestart(failure.trim());
