@@ -7,7 +7,7 @@ import { anonymousRecord } from "../cluster/definition/record.ts";
 import { announceRollback, ROLLBACK_PATH } from "./previous-release/rollback-facts.ts";
 import { ALL_SUBNETS, RETIRED_SETTINGS } from "./retired-settings.ts";
 
-const ROLLBACK = new StateSlot<() => Promise<string[]>>("rollback");
+export const ROLLBACK_STATE = new StateSlot<() => Promise<string[]>>("rollback");
 
 /**
  * Declares the retired keys, keeps the meaning of those that an operator has set for the whole cluster, and lets
@@ -27,9 +27,7 @@ export const historyFeature: Feature = {
     };
     keepLanOpen();
     context.own(definition.onSyncState(keepLanOpen));
-    return { state: ROLLBACK.provide(() => () => announceRollback(source, context.clock)) };
+    return { state: ROLLBACK_STATE.provide(() => () => announceRollback(source, context.clock)) };
   },
-  routes: (state) => [
-    { ...post(ROLLBACK_PATH, async () => ({ pending: await ROLLBACK.get(state)() })), isUnlisted: true },
-  ],
+  routes: (state) => [post(ROLLBACK_PATH, async () => ({ pending: await ROLLBACK_STATE.get(state)() }))],
 };

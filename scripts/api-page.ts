@@ -102,9 +102,7 @@ export function apiPage(): string {
 function listPublicRoutes(): Map<string, Route> {
   // Empty objects suffice, because listing the routes does not use them.
   const all = routes(FEATURES, {} as ApiState, {} as MetricsPage, {} as Events);
-  const listed = all.filter(
-    ({ path, isPlaceholder, isUnlisted }) => path !== "/" && !isPlaceholder && (!isUnlisted || path.startsWith("/v1/")),
-  );
+  const listed = all.filter(({ path, isPlaceholder, isUnlisted }) => path !== "/" && !isPlaceholder && !isUnlisted);
   return new Map(listed.map((route) => [`${route.method} ${route.path}`, route]));
 }
 

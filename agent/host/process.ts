@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, statSync } from "node:fs";
-import { tryOr } from "../../lib/error.ts";
-import { type ProcessStat, parseProcessStat } from "../../lib/host/process-stat.ts";
+import { linuxFiles } from "../../kernel/system/file.ts";
+import { readProcessStat } from "../../lib/host/process-stat.ts";
 
 /** Identifies a process even if its PID is later reused. */
 export interface ProcessId {
@@ -11,18 +11,14 @@ export interface ProcessId {
 
 /** Returns the process with this PID, or undefined if it does not exist or is a zombie. */
 export function identifyProcess(pid: number): ProcessId | undefined {
-  const { start } = readProcessStat(pid) ?? {};
+  const { start } = readProcessStat(linuxFiles, pid) ?? {};
   return start === undefined ? undefined : { pid, start };
 }
 
-/** Returns the state of a {@link ProcessStat}, or undefined if the process has exited. */
+/** Returns the state letter of /proc/<pid>/stat, or undefined if the process has exited. */
 export function readProcessState({ pid, start }: ProcessId): string | undefined {
-  const found = readProcessStat(pid);
+  const found = readProcessStat(linuxFiles, pid);
   return found?.start === start ? found.state : undefined;
-}
-
-function readProcessStat(pid: number): ProcessStat | undefined {
-  return tryOr(() => parseProcessStat(readFileSync(`/proc/${pid}/stat`, "latin1")), undefined);
 }
 
 export function isAlive({ pid, start }: ProcessId): boolean {

@@ -3,11 +3,10 @@ import { readFilterChains } from "../../kernel/nft/default-deny.ts";
 import { NftListing } from "../../kernel/nft/listing.ts";
 import { FAMILY } from "../../kernel/nft/message.ts";
 import { readChainVersions } from "../../kernel/nft/outline.ts";
+import { isOwnTable } from "../../kernel/trace/events.ts";
 import { tryOr } from "../../lib/error.ts";
 import type { Chain, NftObject, Rule, Ruleset } from "./ruleset.ts";
 
-/** Matches the tables that dcos-net owns. */
-const OWN_TABLE = /^dcos/;
 /**
  * The maximum number of chains to read, so that a large ruleset, such as Kubernetes creates, cannot stall the agent.
  */
@@ -39,7 +38,7 @@ export function readForeignRules(previous?: Ruleset): Ruleset {
   const queue = new Map<string, ChainName>();
   const enqueue = (chain: ChainName) => queue.getOrInsert(chainSpec(chain), chain);
   for (const { found } of readFilterChains(socket))
-    if (!OWN_TABLE.test(found.table)) enqueue({ ...found, name: found.chain });
+    if (!isOwnTable(found.table)) enqueue({ ...found, name: found.chain });
   const chains: Chain[] = [];
   for (const [spec, names] of queue) {
     if (chains.length === MAX_CHAINS) break;

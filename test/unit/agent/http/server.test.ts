@@ -8,6 +8,7 @@ import { FEATURES } from "../../../../cli/features.ts";
 import type { MasterControl } from "../../../../cluster/allocation/operations.ts";
 import { buildRegistry } from "../../../../cluster/allocation/registry.ts";
 import { HOST_METADATA_STATE } from "../../../../dcos/agent/state.ts";
+import { ROLLBACK_STATE } from "../../../../history/feature.ts";
 import { CERTIFICATE_SOURCE } from "../../../../l7lb/agent/state.ts";
 import { EDGE_LB_ENDPOINTS } from "../../../../l7lb/edge-lb/operations.ts";
 import { systemClock } from "../../../../lib/clock.ts";
@@ -122,6 +123,10 @@ describe("the HTTP API on a loopback port", () => {
     Object.assign(
       sample.state,
       CERTIFICATE_SOURCE.provide(() => certificateSource({ a: [ISSUED] })),
+    );
+    Object.assign(
+      sample.state,
+      ROLLBACK_STATE.provide(() => async () => []),
     );
     // edge-lb.test.ts requests the routes that need a running pool or belong to Edge-LB's API.
     const isPoolRoute = (route: string) =>
