@@ -92,8 +92,9 @@ export async function startContainers({ master, worker }: Pair): Promise<void> {
   await master.must(start("docker", "web", "--label dcos.framework=shop --label VIP_0=/web:80 --expose 80"));
 
   // podman 4 containers get their names from a task file, so the address must be the same after a reboot.
-  const address = "9.0.1.10";
   await worker.retry("podman network exists dcos");
+  const bridge = await worker.retry("ip -4 -brief address show m-dcos | grep -oP '\\d+\\.\\d+\\.\\d+\\.'");
+  const address = `${bridge}10`;
   await worker.must(start("podman", "news", `--ip ${address} --publish ${HOST_PORT}:80`));
   const tasks = [{ name: "news", addresses: [address], ports: [{ container: 80, vips: ["/news:80"] }] }];
   await worker.write("/etc/dcos-net/tasks/news.json", JSON.stringify({ framework: "shop", tasks }));

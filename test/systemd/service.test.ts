@@ -20,7 +20,9 @@ const NEEDS = {
 };
 const CONFIG = "/etc/dcos-net/config.json";
 const NETWORK_FILE = "/etc/systemd/network/10-lan.network";
-const RESOLVE_CLUSTER = "getent ahostsv4 news.shop.l4lb.thisdcos.directory";
+/** A host process, because the task of a container has no names between a boot and the container's start. */
+const HOST_TASKS = { framework: "host", tasks: [{ name: "clock", ports: [{ host: 37, vips: ["/clock:37"] }] }] };
+const RESOLVE_CLUSTER = "getent ahostsv4 clock.host.l4lb.thisdcos.directory";
 const RESOLVE_EXTERNAL = `getent ahostsv4 ${EXTERNAL_RECORD.name}`;
 const WITHOUT_AGENT = "servers=$(resolvectl dns); [[ $servers != *198.51.100.1* ]]";
 
@@ -42,6 +44,7 @@ describePeer("the agent's unit", NEEDS, function () {
     for (const host of lan.hosts) await host.must(`dpkg --install ${deb}`);
     await formCluster(pair());
     await startContainers(pair());
+    await worker.write("/etc/dcos-net/tasks/host.json", JSON.stringify(HOST_TASKS));
     await worker.must(`cp ${CONFIG} /root/config.json`);
   });
 

@@ -31,7 +31,8 @@ describePeer("required encryption under systemd", NEEDS, function () {
     const { worker } = getPair();
     const index = await worker.must(SHOW_LINK);
     await worker.must(`systemctl kill --signal=KILL ${AGENT_UNIT}; systemctl stop ${AGENT_UNIT}`);
-    await getPair().master.retry(`docker exec web busybox ping -c 1 -W ${PROBE_SECONDS} 9.0.1.10`);
+    const address = await worker.must("podman inspect --format '{{.NetworkSettings.Networks.dcos.IPAddress}}' news");
+    await getPair().master.retry(`docker exec web busybox ping -c 1 -W ${PROBE_SECONDS} ${address}`);
     await worker.must(`systemctl start ${AGENT_UNIT}`);
     await expectHealthy(getPair());
     expect(await worker.must(SHOW_LINK)).to.equal(index);
