@@ -9,7 +9,8 @@ const SOURCE_REMEDIES: Readonly<Record<string, string>> = {
     "check the Mesos agent and the mesos_agent setting; if you have retired that agent, remove the setting",
 };
 
-const FILE_REMEDY = "correct the task file; until you do, its last valid version stays in effect";
+const FILE_REMEDY =
+  "correct the errors that `dcos-net config check` lists; an invalid task keeps its last valid definition, if it had one";
 const TASK_REMEDY = "correct the task's definition; other tasks are not affected";
 
 const EFFECT = "DNS records and virtual IPs from this source are not updated until it recovers";
