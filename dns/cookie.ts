@@ -27,7 +27,7 @@ export class ServerCookies {
   option(receivedCookie: Uint8Array, source: Uint8Array, now: number): Uint8Array {
     const client = receivedCookie.subarray(0, CLIENT_BYTES);
     const server = this.#computeServerCookie(client, source, now);
-    return Uint8Array.from([0, OPTION.COOKIE, 0, CLIENT_BYTES + SERVER_BYTES, ...client, ...server]);
+    return new Uint8Array([0, OPTION.COOKIE, 0, CLIENT_BYTES + SERVER_BYTES, ...client, ...server]);
   }
 
   /** Returns true if the cookie was issued to this address and has not expired. */
@@ -47,8 +47,8 @@ export class ServerCookies {
 
   #computeServerCookie(client: Uint8Array, source: Uint8Array, now: number): Uint8Array {
     const time = [now >>> 24, (now >>> 16) & 0xff, (now >>> 8) & 0xff, now & 0xff];
-    const hash = sipHash24(this.#secret, Uint8Array.from([...client, ...COOKIE_HEADER, ...time, ...source]));
-    return Uint8Array.from([...COOKIE_HEADER, ...time, ...hash]);
+    const hash = sipHash24(this.#secret, new Uint8Array([...client, ...COOKIE_HEADER, ...time, ...source]));
+    return new Uint8Array([...COOKIE_HEADER, ...time, ...hash]);
   }
 }
 

@@ -85,7 +85,7 @@ export function encodeName(name: Name): Uint8Array | undefined {
     bytes.push(content.length, ...content);
   }
   bytes.push(0);
-  return bytes.length <= NAME_BYTES ? Uint8Array.from(bytes) : undefined;
+  return bytes.length <= NAME_BYTES ? new Uint8Array(bytes) : undefined;
 }
 
 /**

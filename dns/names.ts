@@ -14,6 +14,7 @@ import {
   type Subject,
 } from "./naming.ts";
 import type { DnsRecord } from "./record.ts";
+import { reverseName } from "./reverse.ts";
 import { isInZones, ReverseNames } from "./reverse-names.ts";
 import { TaskRecords } from "./task-records.ts";
 import type { RecordSource } from "./trace.ts";
@@ -114,7 +115,8 @@ export class Names {
     for (const key of this.#tasks?.keys() ?? []) {
       // The task may have changed or ended since the first step.
       const registered = this.#tasks?.get(key);
-      const [task] = registered === undefined ? [] : listNamedTasks(registered);
+      const isAffected = registered?.body.addresses.some(({ address }) => isInZones(reverseName(address), zones));
+      const [task] = registered !== undefined && isAffected ? listNamedTasks(registered) : [];
       const all = task && isReachable(task) ? buildContainerPtrRecords(task.body) : [];
       const records = all.filter(({ name }) => isInZones(name, zones));
       if (records.length > 0) this.zones.add(`${ADDED_ORIGIN}${key}`, records);

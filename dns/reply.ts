@@ -79,7 +79,7 @@ export function encodeOpt({ edns }: Query, { rcode, extendedError }: OptContent)
   const dnssecOk = edns?.dnssecOk === true ? 0x80 : 0;
   const size = [EDNS_UDP_BYTES >> 8, EDNS_UDP_BYTES & 0xff];
   const length = [options.length >> 8, options.length & 0xff];
-  return Uint8Array.from([0, 0, TYPE.OPT, ...size, rcode >> 4, 0, dnssecOk, 0, ...length, ...options]);
+  return new Uint8Array([0, 0, TYPE.OPT, ...size, rcode >> 4, 0, dnssecOk, 0, ...length, ...options]);
 }
 
 /** Scratch buffer with room for the largest message plus one overflowing record. */

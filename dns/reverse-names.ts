@@ -60,6 +60,7 @@ export class ReverseNames {
       else this.#addresses.set(address, before + change);
       return before === 0 || before + change === 0;
     });
+    if (addedOrRemoved.length === 0) return;
     for (const [name, zone] of buildReverseZones({
       ranges: this.#ranges,
       addresses: addedOrRemoved,

@@ -1,4 +1,5 @@
 import type { Prefix } from "../lib/address.ts";
+import { memoWeak } from "../lib/collections/memo.ts";
 import { type Name, parentName } from "./name.ts";
 import { reverseName, reverseZones } from "./reverse.ts";
 import { createDcosZone, type Zone } from "./zone.ts";
@@ -18,9 +19,8 @@ export interface ReverseClaims {
  * neighboring addresses are still forwarded.
  */
 export function buildReverseZones({ ranges, addresses, forwarded }: ReverseClaims): Map<Name, Zone> {
-  const rangeZones = new Set(ranges.flatMap(reverseZones));
-  const zones = new Map<Name, Zone>();
-  for (const name of rangeZones) if (!isBelow(name, rangeZones)) zones.set(name, createDcosZone(name));
+  const rangeZones = buildRangeZones(ranges);
+  const zones = new Map(rangeZones);
   for (const address of addresses) {
     const name = reverseName(address);
     if (rangeZones.has(name) || isBelow(name, rangeZones) || forwarded.has(name) || isBelow(name, forwarded)) continue;
@@ -28,6 +28,12 @@ export function buildReverseZones({ ranges, addresses, forwarded }: ReverseClaim
   }
   return zones;
 }
+
+/** Each node of a joining cluster adds its addresses separately, under the same ranges. */
+const buildRangeZones = memoWeak((ranges: readonly Prefix[]): ReadonlyMap<Name, Zone> => {
+  const names = new Set(ranges.flatMap(reverseZones));
+  return new Map([...names].filter((name) => !isBelow(name, names)).map((name) => [name, createDcosZone(name)]));
+});
 
 /** Returns true if any zone other than the root is a proper ancestor of the name. */
 export function isBelow(name: Name, zones: { has(name: Name): boolean }): boolean {

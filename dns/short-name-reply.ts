@@ -26,5 +26,5 @@ export function buildReply({ name }: Query, records: readonly RecordData[]): Rep
 export function encodeAddressQuery(name: Name): Uint8Array | undefined {
   const header = [0, 0, FLAG.RD >> 8, 0, 0, 1, 0, 0, 0, 0, 0, 0];
   const encoded = encodeName(name);
-  return encoded && Uint8Array.from([...header, ...encoded, 0, TYPE.A, 0, CLASS.IN]);
+  return encoded && new Uint8Array([...header, ...encoded, 0, TYPE.A, 0, CLASS.IN]);
 }

@@ -24,7 +24,7 @@ export function createSocketSender(clock: Clock): SendCommand {
       socket: {
         open: send,
         drain: send,
-        data: (_, chunk) => void chunks.push(Uint8Array.from(chunk)),
+        data: (_, chunk) => void chunks.push(new Uint8Array(chunk)),
         close: () => resolve(Buffer.concat(chunks).toString()),
         error: (_, error) => fail(error.message),
         connectError: (_, error) => fail(error.message),

@@ -71,9 +71,13 @@ function parseSlot(field: Row, isChecked: boolean): SlotState | undefined {
 
 /** Parses the CSV output of `show stat`. */
 export function parseStatistics(text: string): Row[] {
-  return parseTable(text, (line) =>
-    Array.from(line.matchAll(/(?:"((?:[^"]|"")*)"|([^,]*)),/g), ([, quoted, plain]) => quoted ?? plain ?? ""),
-  );
+  return parseTable(text, splitCsv);
+}
+
+/** Every field ends with a comma. A row has about 200 fields, and few rows have quotes. */
+function splitCsv(line: string): string[] {
+  if (!line.includes('"')) return line.split(",").slice(0, -1);
+  return Array.from(line.matchAll(/(?:"((?:[^"]|"")*)"|([^,]*)),/g), ([, quoted, plain]) => quoted ?? plain ?? "");
 }
 
 export interface ResponseCounts {

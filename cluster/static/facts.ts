@@ -32,13 +32,15 @@ export function buildStaticFacts(cluster: Cluster, self: string, observedAt: num
   });
 }
 
-/** Returns the changes that update a view from `before` to `after`. */
+/** Returns the changes that update a view from `before` to `after`. A fact with an equal body stays as it is. */
 export function diffStaticFacts(before: readonly Fact[], after: readonly Fact[]): FactChange[] {
-  const currentKeys = new Set(after.map((fact) => `${fact.owner} ${factName(fact)}`));
-  const removed = before.filter((fact) => !currentKeys.has(`${fact.owner} ${factName(fact)}`));
+  const index = (facts: readonly Fact[]) => new Map(facts.map((fact) => [`${fact.owner} ${factName(fact)}`, fact]));
+  const [old, current] = [index(before), index(after)];
+  const removed = [...old].filter(([key]) => !current.has(key));
+  const changed = [...current].filter(([key, { body }]) => !Bun.deepEquals(body, old.get(key)?.body));
   return [
-    ...removed.map((fact) => ({ type: "remove", owner: fact.owner, name: factName(fact) }) as const),
-    ...after.map((fact) => ({ type: "put", fact }) as const),
+    ...removed.map(([, fact]) => ({ type: "remove", owner: fact.owner, name: factName(fact) }) as const),
+    ...changed.map(([, fact]) => ({ type: "put", fact }) as const),
   ];
 }
 

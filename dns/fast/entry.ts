@@ -114,7 +114,7 @@ export function truncateToZoneChild(name: Name, zone: Name): Name | undefined {
 
 /** Encodes the SOA record with compression pointers into a question for `name`. */
 function encodeSoa(name: Name, zone: Zone): Uint8Array {
-  const question = Uint8Array.from([...(encodeName(name) ?? []), 0, TYPE.A, 0, CLASS.IN]);
+  const question = new Uint8Array([...(encodeName(name) ?? []), 0, TYPE.A, 0, CLASS.IN]);
   const query = { id: 0, flags: 0, name, type: TYPE.A, question, edns: undefined };
   const authority = [buildNegativeSoa(zone)];
   const reply = { rcode: RCODE.NOERROR, authoritative: true, answers: [], authority, additional: [] };

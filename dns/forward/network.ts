@@ -32,7 +32,7 @@ function udp(to: Endpoint, message: Uint8Array, callbacks: ExchangeCallbacks): C
   };
   const socket = {
     data(_: unknown, bytes: Uint8Array) {
-      if (!ended) callbacks.message(Uint8Array.from(bytes));
+      if (!ended) callbacks.message(new Uint8Array(bytes));
     },
     // A connected socket receives ICMP port unreachable errors.
     error: (...args: readonly unknown[]) => fail(args.at(-1)),
@@ -70,7 +70,7 @@ function tcp(to: Endpoint, message: Uint8Array, callbacks: ExchangeCallbacks): C
       received = Buffer.concat([received, bytes]);
       const length = ((received[0] ?? 0) << 8) | (received[1] ?? 0);
       if (received.length >= 2 && received.length >= length + 2) {
-        const response = Uint8Array.from(received.subarray(2, length + 2));
+        const response = new Uint8Array(received.subarray(2, length + 2));
         received = received.subarray(length + 2);
         callbacks.message(response);
       } else if (received.length > TCP_BYTES + 2) fail("sent an oversized response");

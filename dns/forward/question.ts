@@ -50,13 +50,13 @@ export function writeQuestion(
 ): SentQuestion {
   const plain = encodeName(question.name) ?? new Uint8Array(1);
   const name = mixedCase ? mixCase(plain, random) : plain;
-  const section = Uint8Array.from([...name, question.type >> 8, question.type & 0xff, 0, CLASS.IN]);
+  const section = new Uint8Array([...name, question.type >> 8, question.type & 0xff, 0, CLASS.IN]);
   const opt = edns ? encodeOptRecord(question.dnssecOk) : [];
   const id = Math.floor(random() * 65_536);
   // Setting AD requests the DNSSEC validation result (RFC 6840 section 5.7).
   const flags = FLAG.RD | FLAG.AD | (question.checkingDisabled ? FLAG.CD : 0);
   const header = [id >> 8, id & 0xff, flags >> 8, flags & 0xff, 0, 1, 0, 0, 0, 0, 0, edns ? 1 : 0];
-  return { id, question: section, message: Uint8Array.from([...header, ...section, ...opt]) };
+  return { id, question: section, message: new Uint8Array([...header, ...section, ...opt]) };
 }
 
 function mixCase(name: Uint8Array, random: () => number): Uint8Array {

@@ -1,5 +1,6 @@
 import { type Clock, systemClock } from "../../lib/clock.ts";
 import { VIP_ROUTE_PROTOCOL } from "../../lib/dcos/names.ts";
+import { isNewVipRoute } from "../routing/host-route-watch.ts";
 import { isGroupNeighbor, linkOfNeighbor } from "../routing/neighbor.ts";
 import { readAttributes, readU8 } from "./attribute.ts";
 import { type Message, NETLINK_ROUTE, Netlink } from "./netlink.ts";
@@ -83,7 +84,7 @@ export class ChangeWatch {
     }
     // Ignore neighbors on links other than tunnels, because normal traffic changes them constantly.
     const link = linkOfNeighbor(message);
-    if (link === undefined) return true;
+    if (link === undefined) return !isNewVipRoute(message);
     // The kernel adds a neighbor for each group to which it sends a report or solicitation, and expires it later.
     return this.#tunnels.getOrInsertComputed(link, this.#isTunnel) && !isGroupNeighbor(message);
   };

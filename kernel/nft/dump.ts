@@ -104,11 +104,8 @@ export function dumpUntilStable<T>(dump: () => T[], keyOf: (element: T) => strin
 /** Lists a table's chain names. Throws ENOENT if the table is missing. */
 export function readChains(socket: Netlink, family: string, table: string): string[] {
   const tried = () => `list chains of table ${family} ${table}`;
-  // Query the table first, because dumping the chains of a missing table succeeds with an empty result.
-  const tableRequest = startMessage(MESSAGE.getTable, familyNumber(family))
-    .attributeText(NFTA_TABLE_NAME, table)
-    .finish();
-  socket.get({ message: tableRequest, tried }, () => undefined);
+  // Dumping the chains of a missing table succeeds with an empty result.
+  requireTable(socket, family, table);
   const message = startMessage(MESSAGE.getChain, familyNumber(family)).attributeText(NFTA_CHAIN_TABLE, table).finish();
   return socket.dump({ message, tried }, (reply) => {
     const attributes = messageAttributes(reply);
@@ -174,4 +171,10 @@ function decodeComment(bytes: Uint8Array): string | undefined {
     if (bytes[offset] === 0) return fromCString(bytes.subarray(offset + 2, offset + 2 + readU8(bytes, offset + 1)));
   }
   return undefined;
+}
+
+/** Throws ENOENT if the table is missing. */
+export function requireTable(socket: Netlink, family: string, table: string): true {
+  const message = startMessage(MESSAGE.getTable, familyNumber(family)).attributeText(NFTA_TABLE_NAME, table).finish();
+  return socket.get({ message, tried: () => `find table ${family} ${table}` }, () => true);
 }

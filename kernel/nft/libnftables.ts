@@ -5,7 +5,14 @@ import { NETLINK_NETFILTER, Netlink } from "../netlink/netlink.ts";
 import { type LibNftables, libNftables, type NftContext, trySystemCall } from "../system/ffi.ts";
 import { encodeBatchFrame } from "./batch.ts";
 import { readChainRules } from "./chain-rules.ts";
-import { buildElementsRequest, readAllRawElements, readChains, readElements, readSetTypes } from "./dump.ts";
+import {
+  buildElementsRequest,
+  readAllRawElements,
+  readChains,
+  readElements,
+  readSetTypes,
+  requireTable,
+} from "./dump.ts";
 import { buildElementRequests, readRawElements } from "./elements.ts";
 import { familyNumber } from "./message.ts";
 import type { DirectNftCommand, Nftables, NftCommand, NftElement, NftElementsChange } from "./nftables.ts";
@@ -100,6 +107,7 @@ export function openNftables(enter: <T>(action: () => T) => T): Nftables & { clo
         if (types === undefined) return listElements(library(), family, table, set);
         return readElements(getSocket(), family, table, set, types);
       }),
+    hasTable: (family, table) => ignoreMissing(() => requireTable(getSocket(), family, table)) ?? false,
     chains: (family, table) => ignoreMissing(() => readChains(getSocket(), family, table)),
     findNewStateRule: (isOwnTable) =>
       (require("./state-rules.ts") as typeof import("./state-rules.ts")).findNewStateRule(getSocket(), isOwnTable),

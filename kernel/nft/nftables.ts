@@ -28,6 +28,8 @@ export interface Nftables {
   waitForPackets(): void;
   /** Lists the elements of a set or map. Returns undefined if the table or set is missing. */
   elements(family: string, table: string, set: string): NftElement[] | undefined;
+  /** Unlike `chains`, takes the same time however many chains the host has. */
+  hasTable(family: string, table: string): boolean;
   /**
    * Lists a table's chain names, or returns undefined if the table is missing. The cost is independent of set sizes.
    */

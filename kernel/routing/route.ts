@@ -20,7 +20,7 @@ import {
 import { AF, SCOPE_NUMBER, scopeName } from "./address.ts";
 
 /** Constants from linux/rtnetlink.h. */
-const RTM_NEWROUTE = 24;
+export const RTM_NEWROUTE = 24;
 const RTM_DELROUTE = 25;
 const RTM_GETROUTE = 26;
 const RTA_DST = 1;

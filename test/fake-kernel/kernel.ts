@@ -100,6 +100,7 @@ export class FakeKernel implements Kernel {
         throw new NetError("unsupported", { tried: "run encoded nftables requests", errno: "EOPNOTSUPP" });
       },
       elements: (family, table, set) => stack.nftables.elements(family, table, set),
+      hasTable: (family, table) => stack.nftables.chains(family, table) !== undefined,
       chains: (family, table) => stack.nftables.chains(family, table),
       table: (family, table) => stack.nftables.table(family, table),
       changeElements: (family, table, changes) =>

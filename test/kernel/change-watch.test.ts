@@ -3,6 +3,7 @@ import { ContainerInspector } from "../../diagnosis/agent/container-inspector.ts
 import type { Kernel, Operation } from "../../kernel/kernel.ts";
 import { ChangeWatch, MAX_REVISION_AGE_MS } from "../../kernel/netlink/change-watch.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
+import { VIP_ROUTE_PROTOCOL } from "../../lib/dcos/names.ts";
 import { type FakeClock, fakeClock } from "../support/fake-clock.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { until } from "../support/wait.ts";
@@ -68,6 +69,23 @@ describe("checks that wait for a change", () => {
     expect(watch.notifications()).to.include({ routes: before.routes }).and.not.include({ all: before.all });
     kernel.apply([{ do: "route.add", route: { dst: parsePrefix("fd00:9::/64"), dev: "a" } }]);
     expect(watch.notifications().routes).to.be.above(before.routes);
+  });
+
+  it("see the replacement and the deletion of a virtual IP's route, but not its addition", () => {
+    const route = { dst: parsePrefix("11.0.0.1/32"), dev: "lo", protocol: VIP_ROUTE_PROTOCOL };
+    const hostRoutes = kernel.watchHostRoutes("lo");
+    try {
+      for (const [operation, isSeen] of [
+        [{ do: "route.append", route }, false],
+        [{ do: "route.replace", route: { ...route, mtu: 1400 } }, true],
+        [{ do: "route.delete", route }, true],
+      ] satisfies [Operation, boolean][]) {
+        const seen = [...observe(() => kernel.apply([operation])), hostRoutes.changed()];
+        expect(seen, operation.do).to.deep.equal([isSeen, isSeen, isSeen]);
+      }
+    } finally {
+      hostRoutes.close();
+    }
   });
 
   it("see routing sysctls and the expiry", () => {

@@ -53,7 +53,7 @@ export function createProtectedTable(
   const wantedFlags = (): number => (canProtect() ? PROTECTED : 0);
   const copy = copyName(name);
   const recreate = (table: string, flags: number, requests: readonly Request[]): void => {
-    const removal = exists(nftables, family, table) ? [encodeTableRemoval(family, table)] : [];
+    const removal = nftables.hasTable(family, table) ? [encodeTableRemoval(family, table)] : [];
     nftables.transaction([...removal, encodeTable(family, table, flags), ...requests]);
   };
   /**
@@ -66,13 +66,13 @@ export function createProtectedTable(
     nftables.waitForPackets();
   };
   const discard = (table: string): void => {
-    if (!exists(nftables, family, table)) return;
+    if (!nftables.hasTable(family, table)) return;
     retire(table);
     nftables.run([deleteTable({ family, name: table })]);
   };
   /** The kernel cannot add flags to an existing table. The copy enforces the rules while the table is recreated. */
   const recreateBehindCopy = (flags: number, requests: readonly Request[], commands: readonly Command[] = []): void => {
-    if (exists(nftables, family, name)) retire(name);
+    if (nftables.hasTable(family, name)) retire(name);
     recreate(name, flags, requests);
     setOwner(flags === PROTECTED);
     if (commands.length > 0) nftables.run(commands);
@@ -80,7 +80,7 @@ export function createProtectedTable(
   };
   const replaceRaw = (requests: readonly Request[], flags: number): void => {
     const redirect = (table: string): Request[] => requests.map((request) => redirectRequest(request, table));
-    if (exists(nftables, family, name)) recreate(copy, 0, redirect(copy));
+    if (nftables.hasTable(family, name)) recreate(copy, 0, redirect(copy));
     recreateBehindCopy(flags, redirect(name));
   };
   /** Returns false if the table's protection differs, because the kernel can neither set nor clear `persist`. */
@@ -103,7 +103,7 @@ export function createProtectedTable(
     else if (source !== undefined) {
       const contents = nftables.copyContents(family, source);
       // After a flush during the reading, an incomplete table would pass for the previous one.
-      if (exists(nftables, family, source)) replaceRaw(contents, flags);
+      if (nftables.hasTable(family, source)) replaceRaw(contents, flags);
     }
   };
   return {
@@ -115,7 +115,7 @@ export function createProtectedTable(
         return;
       }
       nftables.run([
-        ...(exists(nftables, family, copy) ? [deleteTable({ family, name: copy })] : []),
+        ...(nftables.hasTable(family, copy) ? [deleteTable({ family, name: copy })] : []),
         addTable({ family, name: copy }),
         ...contents.map((command) => command.inTable(copy)),
       ]);
@@ -135,7 +135,7 @@ export function createProtectedTable(
 
 /** Lists the table if it exists, and the temporary copy that an interrupted replacement has left behind. */
 export function listTableAndCopy(nftables: Nftables, family: string, name: string): string[] {
-  return [name, copyName(name)].filter((each) => exists(nftables, family, each));
+  return [name, copyName(name)].filter((each) => nftables.hasTable(family, each));
 }
 
 /** The usual `add table` before `delete table` does not work, because the kernel refuses to clear the flags. */
@@ -145,10 +145,6 @@ function buildRemoval(nftables: Nftables, family: Table["family"], name: string)
 
 function copyName(name: string): string {
   return `${name}_next`;
-}
-
-function exists(nftables: Nftables, family: string, name: string): boolean {
-  return nftables.chains(family, name) !== undefined;
 }
 
 /** Kernels before 5.12 reject unknown table flags with EINVAL, and later ones with EOPNOTSUPP. */

@@ -67,6 +67,7 @@ function failingNftables(nftables: Nftables, decide: Decide): Nftables {
   return {
     run: (commands) => withFailure(decide, () => nftables.run(commands)),
     transaction: (requests) => withFailure(decide, () => nftables.transaction(requests)),
+    hasTable: (...table) => withFailure(decide, () => nftables.hasTable(...table)),
     elements: (...set) => withFailure(decide, () => nftables.elements(...set)),
     chains: (...table) => withFailure(decide, () => nftables.chains(...table)),
     table: (...table) => withFailure(decide, () => nftables.table(...table)),
