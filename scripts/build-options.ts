@@ -1,9 +1,17 @@
+import { join } from "node:path";
+
 /** dockerode loads these for SSH and BuildKit, which dcos-net does not use. They would embed the checkout's path. */
 const UNUSED_MODULES = /\/node_modules\/(?:docker-modem\/lib\/ssh|dockerode\/lib\/(?:session|buildkit))\.js$/;
 
-const OMIT_UNUSED_MODULES: Bun.BunPlugin = {
-  name: "omit unused modules",
-  setup: (build) => void build.onLoad({ filter: UNUSED_MODULES }, () => ({ contents: "module.exports = {};" })),
+/** This build of yaml is faster, and no environment variable makes it print the text that it parses. */
+const YAML_MODULE = join(import.meta.dir, "../node_modules/yaml/browser/index.js");
+
+const LIBRARIES: Bun.BunPlugin = {
+  name: "libraries",
+  setup(build) {
+    build.onLoad({ filter: UNUSED_MODULES }, () => ({ contents: "module.exports = {};" }));
+    build.onResolve({ filter: /^yaml$/ }, () => ({ path: YAML_MODULE }));
+  },
 };
 
 /** Selects another architecture, and the Bun runtime for it. */
@@ -19,7 +27,7 @@ export function selectBuildOptions(outfile: string, cross?: CrossTarget): Omit<B
     autoloadTsconfig: false,
     autoloadPackageJson: false,
   };
-  const plugins = [OMIT_UNUSED_MODULES];
+  const plugins = [LIBRARIES];
   // The agent parses packets as root, so no index check may depend on a proof by the compiler.
   if (cross === undefined) return { plugins, compile: { ...compile, aot: true, aotHarden: "bounds-checks" } };
   return {
