@@ -1,5 +1,5 @@
 import { hostMac } from "../firewall/mac.ts";
-import type { Kernel, Link, Mac, Operation } from "../kernel/kernel.ts";
+import type { Kernel, Link, LinkLookup, Mac, Operation } from "../kernel/kernel.ts";
 import { formatMac, ipBytes, type Prefix } from "../lib/address.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 
@@ -53,8 +53,8 @@ export function isAttached(endpoint: string, link: Link | undefined, bridge: Lin
 }
 
 /** Returns true if the veth pair exists, even if its container end has moved to another namespace. */
-export function hasPair(kernel: Kernel, endpoint: string): boolean {
-  return kernel.link(hostVethName(endpoint))?.alias === endpointAlias(endpoint);
+export function hasPair(links: LinkLookup, endpoint: string): boolean {
+  return links.link(hostVethName(endpoint))?.alias === endpointAlias(endpoint);
 }
 
 /** Returns the ID of the endpoint whose host end is `link`, if any. */

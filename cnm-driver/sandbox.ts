@@ -1,4 +1,4 @@
-import type { Kernel } from "../kernel/kernel.ts";
+import type { Kernel, LinkLookup } from "../kernel/kernel.ts";
 import { openRuntimeNetns } from "../kernel/netns/runtime.ts";
 import type { Prefix } from "../lib/address.ts";
 import { messageOf, NetError, tryOr } from "../lib/error.ts";
@@ -44,12 +44,12 @@ export class Sandboxes {
   }
 
   /** Lists the joined endpoints, except for those that ended with a reboot. */
-  attachments(): JoinedEndpoint[] {
-    const { store, kernel } = this.#dependencies;
+  attachments(links: LinkLookup = this.#dependencies.kernel): JoinedEndpoint[] {
+    const { store } = this.#dependencies;
     return store.endpoints().flatMap((endpoint) => {
       const network = store.network(endpoint.network);
       const attachment = network && toAttachment(network, endpoint);
-      return attachment !== undefined && hasPair(kernel, endpoint.id) ? attachment : [];
+      return attachment !== undefined && hasPair(links, endpoint.id) ? attachment : [];
     });
   }
 

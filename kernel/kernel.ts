@@ -370,3 +370,8 @@ export interface StepwiseReader {
   neighbors(dev: string): Steps<Neighbor[]>;
   fdb(dev: string): Steps<FdbEntry[]>;
 }
+
+/** A kernel, or a listing of its links. */
+export interface LinkLookup {
+  link(name: string): Pick<Link, "alias"> | undefined;
+}

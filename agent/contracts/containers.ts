@@ -1,9 +1,10 @@
+import type { LinkLookup } from "../../kernel/kernel.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { StateSlot } from "../http/state-slot.ts";
 
 /** The containers that an engine has attached to overlays through its driver, and that have no CNI record. */
 export interface EngineContainers {
-  attachments(): readonly { readonly endpointId: string; readonly addresses: readonly string[] }[];
+  attachments(links?: LinkLookup): readonly { readonly endpointId: string; readonly addresses: readonly string[] }[];
   proxiedPorts(): readonly EngineProxyPort[];
 }
 

@@ -69,7 +69,7 @@ export class LocalContainers {
     // A container gets its host ports after its lease.
     this.#watch([dataDir, ...[...networks, ...docker].map((name) => `${dataDir}/${name}`), RECORD_DIRECTORY]);
     const byName = new Map(links.map((host) => [host.link.name, host]));
-    const endpoints = listDockerEndpoints().map(
+    const endpoints = listDockerEndpoints({ link: (name) => byName.get(name)?.link }).map(
       ({ endpointId: id, addresses }): Interface => ({
         id,
         runtime: "docker",

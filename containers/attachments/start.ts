@@ -33,7 +33,7 @@ export function startAttachments(context: FeatureContext, source: ClusterSource)
     log,
     dataDir: config.data_dir,
     listLinks,
-    listDockerEndpoints: () => ENGINE_CONTAINERS.read(state)?.attachments() ?? [],
+    listDockerEndpoints: (links) => ENGINE_CONTAINERS.read(state)?.attachments(links) ?? [],
     watch: (path, onChange) =>
       watchDirectory(path, () => {
         onChange();

@@ -21,7 +21,7 @@ import { type NetworkDelay, Reconciler } from "../../cnm-driver/reconcile.ts";
 import type { RecordedPort } from "../../cnm-driver/record.ts";
 import { Repairer } from "../../cnm-driver/repair.ts";
 import { openPluginSocket, type PluginSocket } from "../../cnm-driver/socket.ts";
-import type { Kernel } from "../../kernel/kernel.ts";
+import type { Kernel, LinkLookup } from "../../kernel/kernel.ts";
 import { equalIp } from "../../lib/address.ts";
 import { createDockerDetector } from "../../lib/clients/docker-presence.ts";
 import { type Cancel, type Clock, systemClock } from "../../lib/clock.ts";
@@ -262,8 +262,8 @@ export class DockerService implements RunningFeature, ContainerEngine {
   }
 
   /** Lists the containers that are attached to overlays, including those from before the agent started. */
-  attachments(): readonly JoinedEndpoint[] {
-    return this.#driver.sandboxes.attachments();
+  attachments(links?: LinkLookup): readonly JoinedEndpoint[] {
+    return this.#driver.sandboxes.attachments(links);
   }
 
   /** Lists the host ports on which Docker's proxy accepts IPv6 clients for a container on an overlay. */

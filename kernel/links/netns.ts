@@ -64,8 +64,9 @@ export function readPeerMac(index: number): Mac | undefined {
 }
 
 function createU32Decoder(header: number, type: number): (message: Message) => number | undefined {
+  const wanted = [type];
   return (message) => {
-    const bytes = readAttributes(message.payload, header).get(type);
+    const bytes = readAttributes(message.payload, header, wanted).get(type);
     return bytes === undefined ? undefined : readU32(bytes);
   };
 }

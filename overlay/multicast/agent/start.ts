@@ -25,6 +25,12 @@ const OPERATION = "carry multicast between nodes";
 const FRAGMENTATION = "carry full-sized subnet broadcasts between nodes";
 const MIN_GAP_MS = 100;
 const PACE_MS = 5000;
+const NO_LINKS: HostLinks = { links: [], addresses: [] };
+
+interface HostLinks {
+  readonly links: readonly Link[];
+  readonly addresses: readonly LinkAddress[];
+}
 
 type Dependencies = Pick<FeatureContext, "config" | "kernel" | "clock" | "log" | "retries" | "notifyStateChanged"> & {
   readonly source: ClusterSource;
@@ -37,13 +43,14 @@ export class RunningMulticast implements RunningFeature {
   readonly #tables: Readonly<Record<"sender" | "receiver", ManagedTable>>;
   readonly #members = new NetworkMembers();
   readonly #findListeners: ReturnType<typeof createListenerFinder>;
-  readonly #readHost: () => { readonly links: readonly Link[]; readonly addresses: readonly LinkAddress[] };
+  readonly #readHost: () => HostLinks;
   /** Undefined until the overlay's first pass, so that the ports of the previous run stay in effect. */
   #overlay: AppliedOverlay | undefined;
   #controller: Controller | undefined;
   #report: MulticastReport | undefined;
   /** The ports that this run has given their filter. The previous run may have failed to do so. */
   #filtered = new Set<string>();
+  #mayHavePorts = true;
 
   constructor(dependencies: Dependencies) {
     const { kernel, config, log, source } = dependencies;
@@ -112,8 +119,12 @@ export class RunningMulticast implements RunningFeature {
         return body !== undefined && !isInDcosMode(body);
       },
     });
-    const ports = listWantedPorts(carried, this.#readHost().links, cluster.port);
-    this.#apply(ports, cluster.port, listTunnelDevices(cluster.vni));
+    // Every container start changes the links, and most projects need no port.
+    const host = carried.length > 0 || this.#mayHavePorts ? this.#readHost() : NO_LINKS;
+    const ports = listWantedPorts(carried, host.links, cluster.port);
+    this.#mayHavePorts = true;
+    this.#apply(ports, host, cluster.port, listTunnelDevices(cluster.vni));
+    this.#mayHavePorts = ports.length > 0;
     const report = {
       divided: this.#findListeners(divided),
       limited: this.#listLimited(ports.map(({ network }) => network)),
@@ -125,9 +136,13 @@ export class RunningMulticast implements RunningFeature {
   }
 
   /** No port exists without its rules. */
-  #apply(ports: readonly WantedPort[], udpPort: number, tunnels: readonly string[]): void {
+  #apply(
+    ports: readonly WantedPort[],
+    { links, addresses }: HostLinks,
+    udpPort: number,
+    tunnels: readonly string[],
+  ): void {
     const { kernel, config, retries } = this.#dependencies;
-    const { links, addresses } = this.#readHost();
     const stale = listStalePorts(ports, links);
     for (const { name } of stale) removeLink(kernel, name);
     const networks = ports.map(({ network }) => network);
