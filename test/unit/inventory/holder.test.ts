@@ -42,9 +42,9 @@ describe("an address with many claimants", () => {
 });
 
 describe("the tasks in a node's files that have the same address", () => {
-  const describeTask = (name, observedAt) => {
+  const describeTask = (name: string, observedAt: number) => {
     const identity = { labels: { [name]: "yes" }, groups: [name] };
-    const ports = [{ protocol: "tcp", container: observedAt, vips: [] }];
+    const ports = [{ protocol: "tcp" as const, container: observedAt, vips: [] }];
     return { ...localTaskFact("n1", "file", "shop", { id: name, name, identity, ports }), observedAt };
   };
 
@@ -54,7 +54,7 @@ describe("the tasks in a node's files that have the same address", () => {
     for (const workload of inventory.claimants(ADDRESS)) {
       const [subject] = findSubjects(inventory, workload);
       expect(subject).to.deep.include({ name: "api", labels: { api: "yes", web: "yes" }, groups: ["api", "web"] });
-      expect(subject.ports.map(({ container }) => container)).to.deep.equal([1000, 2000]);
+      expect(subject?.ports.map(({ container }) => container)).to.deep.equal([1000, 2000]);
     }
   });
 });
