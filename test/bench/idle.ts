@@ -8,14 +8,14 @@ import { assessHealth } from "../../diagnosis/assess.ts";
 import { linuxFiles } from "../../kernel/system/file.ts";
 import { labLayout, nodeLayout } from "../../lab/layout.ts";
 import { EXECUTABLE } from "../support/lab/lab.ts";
-import { PREVIOUS_RELEASE, releasedExecutable } from "../support/released.ts";
+import { releasedExecutable, THIRD_RELEASE } from "../support/released.ts";
 import { readCpuNs } from "./cpu-time.ts";
 import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 import { listNodeProcesses, memoryOf } from "./single-agent.ts";
 
 const PATH = process.env["PATH"] ?? "";
 const NODES = ["n1", "n2", "n3"];
-/** Covers the start-up, and most JIT compilation in the baseline. */
+/** Covers the start-up and most JIT compilation. */
 const WARM_UP_MS = 120_000;
 /** A multiple of the agent's usual intervals, including the full reconciliation of the overlay. */
 const RUN_MS = 30_000;
@@ -37,7 +37,7 @@ export const IDLE: Benchmark = {
     return existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing; run make build";
   },
   async run(runs) {
-    const labs = { current: EXECUTABLE, control: EXECUTABLE, released: await releasedExecutable(PREVIOUS_RELEASE) };
+    const labs = { current: EXECUTABLE, control: EXECUTABLE, released: await releasedExecutable(THIRD_RELEASE) };
     const root = mkdtempSync(join(tmpdir(), "dcos-net-idle-"));
     const env = { PATH, DCOS_NET_LAB_DIR: root };
     const servers = Object.values(labs).map(startCniServer);
@@ -52,11 +52,11 @@ export const IDLE: Benchmark = {
         name,
         unit,
         dcosNet: summarize(current.map((usage) => usage[figure])),
-        reference: baseline === released ? `release ${PREVIOUS_RELEASE}` : "the same build",
+        reference: baseline === released ? `release ${THIRD_RELEASE}` : "the same build",
         baseline: summarize(baseline.map((usage) => usage[figure])),
       });
       return [
-        { ...compare("CPU, share of one core", "%", "cpuPercent"), budget: { max: 0.4 } },
+        { ...compare("CPU, share of one core", "%", "cpuPercent"), budget: { ratio: 0.4 } },
         compare("Wake-ups", "/s", "wakeUps"),
         { ...compare("Anonymous RSS", "MB", "anonymousMb"), budget: { ratio: 1 } },
         compare("Total memory", "MB", "totalMb"),

@@ -9,26 +9,13 @@ import { restAtFullLevel } from "../support/level.ts";
 import { type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
-/** The one intended break, which CHANGELOG.md lists with its replacements: drains and pools are no longer facts. */
-const DRAIN_AND_POOL_FIELDS = [
-  "body.at number",
-  "body.document string",
-  "body.target = task",
-  "body.target string",
-  "kind = drain",
-  "kind = pool",
-];
-const REMOVED = new Set(
-  DRAIN_AND_POOL_FIELDS.flatMap((each) => [`facts: [].${each}`, `GET /v1/facts: .facts[].${each}`]),
-);
-
 function itKeepsShapes(file: string, current: () => Shapes): void {
   for (const recording of Recording.containing(file)) {
     it(`keeps every key, type and enumerated value of release ${recording.release}`, () => {
-      const list = (shapes: Shapes) =>
-        new Set(Object.entries(shapes).flatMap(([name, entries]) => entries.map((entry) => `${name}: ${entry}`)));
-      const recorded = list(recording.json<Shapes>(file));
-      expect([...recorded.difference(list(current()))]).to.have.members([...recorded.intersection(REMOVED)]);
+      const missing = Object.entries(recording.json<Shapes>(file)).flatMap(([name, entries]) =>
+        entries.filter((entry) => !current()[name]?.includes(entry)).map((entry) => `${name}: ${entry}`),
+      );
+      expect(missing).to.deep.equal([]);
     });
   }
 }
