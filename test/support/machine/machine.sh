@@ -12,8 +12,9 @@ for directory in /etc /opt /var/lib /var/log; do
     overlay "$directory"
 done
 
-# Packages install their own CNI networks, and containerd uses the first one it finds.
-rm -rf /etc/cni/net.d
+# Packages install their own CNI networks, and containerd uses the first one it finds. The leases of the host's own
+# containers would look like leaks.
+rm -rf /etc/cni/net.d /var/lib/cni
 mkdir -p /etc/cni/net.d
 
 # Install the plugins from the directory in the first argument, keeping their names.
