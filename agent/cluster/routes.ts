@@ -3,6 +3,7 @@ import { forgetNodes } from "../http/forget.ts";
 import { changeNode, moveStore, renumberNode, showStore } from "../http/masters.ts";
 import { listClusterHosts } from "../http/nodes.ts";
 import { withPrivateLabels } from "../http/private-labels.ts";
+import { restrictPools } from "../http/private-pools.ts";
 import { readQuery } from "../http/query.ts";
 import type { Route } from "../http/route.ts";
 import { get, getJson, ok, post, watchable } from "../http/route-builders.ts";
@@ -40,7 +41,7 @@ export function clusterRoutes(state: ApiState): Route[] {
     ),
     watchable(
       "/v1/facts",
-      withPrivateLabels(({ query }) => ok(buildFactPage(state, query))),
+      withPrivateLabels(({ query, caller }) => ok(buildFactPage({ ...state, ...restrictPools(state, caller) }, query))),
     ),
   ];
 }

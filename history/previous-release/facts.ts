@@ -1,3 +1,4 @@
+import type { StoredPool } from "../../cluster/definition/kinds/pool.ts";
 import { decodeFact, parseFact } from "../../facts/codec.ts";
 import { type Fact, factName, parseFactName, type WorkloadFact } from "../../facts/fact.ts";
 import type { GossipedValue } from "../../facts/gossiped.ts";
@@ -31,6 +32,13 @@ export const PART_KINDS = ["task", "endpoint", "local-endpoint", "attachment", "
 export interface PartFact extends Pick<Fact, "owner" | "key" | "version" | "observedAt"> {
   readonly kind: (typeof PART_KINDS)[number];
   readonly body: object;
+}
+
+/** The kinds that are now records of the cluster definition. */
+export const OBJECT_KINDS = ["drain", "pool"] as const;
+
+export interface ObjectFact extends Omit<PartFact, "kind"> {
+  readonly kind: (typeof OBJECT_KINDS)[number];
 }
 
 /** The limits of that release. */
@@ -145,13 +153,34 @@ export function countReplacedKinds({ workloads, drains }: Snapshot, pools: numbe
   return [...parts, ["drain", drains.size], ["pool", pools]];
 }
 
+/** Returns the drains and pools in the form in which that release lists them. The local node owns its copy of a pool. */
+export function describeObjects(
+  drains: Snapshot["drains"],
+  pools: ReadonlyMap<string, StoredPool>,
+  self: string,
+): [name: string, fact: ObjectFact][] {
+  const describe = (kind: ObjectFact["kind"], owner: string, key: string, at: number, body: object): ObjectFact => {
+    return { kind, owner, key, version: at, observedAt: at, body };
+  };
+  return [
+    ...Array.from(drains, ([name, { owner, key, body }]): [string, ObjectFact] => [
+      `drain/${name}`,
+      describe("drain", owner, key, body.since, body),
+    ]),
+    ...Array.from(pools, ([name, pool]): [string, ObjectFact] => [
+      `pool/${name}`,
+      describe("pool", self, name, pool.at, { name, ...pool }),
+    ]),
+  ];
+}
+
 export function isPartKind(kind: string | undefined): kind is PartFact["kind"] {
   return PART_KINDS.some((each) => each === kind);
 }
 
 /** Converts the facts that the API of either release lists to changes of a view. */
-export function joinParts(facts: readonly (Fact | PartFact)[]): FactChange[] {
-  const isPart = (fact: Fact | PartFact): fact is PartFact => isPartKind(fact.kind);
+export function joinParts(facts: readonly (Fact | PartFact | ObjectFact)[]): FactChange[] {
+  const isPart = (fact: Fact | PartFact | ObjectFact): fact is PartFact => isPartKind(fact.kind);
   const byOwner = Map.groupBy(facts.filter(isPart), ({ owner }) => owner);
   return [
     ...facts.flatMap((fact): FactChange | [] =>

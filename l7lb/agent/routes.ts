@@ -1,3 +1,4 @@
+import { restrictPools } from "../../agent/http/private-pools.ts";
 import { readQuery } from "../../agent/http/query.ts";
 import type { Route } from "../../agent/http/route.ts";
 import { getJson, ok, post, watchable, watchJson } from "../../agent/http/route-builders.ts";
@@ -24,7 +25,7 @@ export function l7Routes(state: ApiState): Route[] {
       await refreshPools(state);
       return ok(buildL7TraceBody(state, query));
     }),
-    watchJson("/v1/pools", (caller) => loadPools().listDocumentEntries(loadPools().restrictPools(state, caller))),
+    watchJson("/v1/pools", (caller) => loadPools().listDocumentEntries(restrictPools(state, caller))),
     post("/v1/pools", async (body) => {
       const written = await loadPools().writePool(state, body);
       if (written.did === "nothing") return { ...written, results: [] };

@@ -1,3 +1,4 @@
+import { restrictPools } from "../../agent/http/private-pools.ts";
 import type { RouteRequest, RouteResponse } from "../../agent/http/route.ts";
 import { ok, withWarnings } from "../../agent/http/route-builders.ts";
 import { NetError } from "../../lib/error.ts";
@@ -6,7 +7,7 @@ import { isV1Definition, withDefaults } from "../edge-lb/defaults.ts";
 import { listPoolNodes } from "./pool-nodes.ts";
 import { compileListeners } from "./pool-plan.ts";
 import { getDefinition, readPoolConfig } from "./pool-status.ts";
-import { listDocumentEntries, restrictPools, type WriteState, writePool } from "./pools.ts";
+import { listDocumentEntries, type WriteState, writePool } from "./pools.ts";
 
 // The handlers of Edge-LB's pool routes.
 

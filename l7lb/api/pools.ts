@@ -1,9 +1,8 @@
 import * as v from "valibot";
 import { validateBody } from "../../agent/http/body.ts";
-import type { Caller } from "../../agent/http/route.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
-import { hasHiddenText, hideRawText } from "../../cluster/definition/pool-raw-text.ts";
+import { hasHiddenText } from "../../cluster/definition/pool-raw-text.ts";
 import { NetError } from "../../lib/error.ts";
 import { jsonObject, strictObject } from "../../lib/formats/schema.ts";
 import { ShapeError } from "../../lib/formats/shape.ts";
@@ -28,18 +27,6 @@ export function listDocumentEntries({ pools }: Pick<ApiState, "pools">): Documen
   return latest.flatMap(([name, { at, document }]) => {
     return document === undefined ? [] : [{ name, written: new Date(at).toISOString(), pool: JSON.parse(document) }];
   });
-}
-
-/** Returns the pool definitions as the caller may read them. */
-export function restrictPools({ pools }: Pick<ApiState, "pools">, caller: Caller): Pick<ApiState, "pools"> {
-  if (caller.hasWriteAccess()) return { pools };
-  const visible = new Map(
-    [...pools()].map(([name, pool]) => [
-      name,
-      pool.document ? { ...pool, document: hideRawText(pool.document) } : pool,
-    ]),
-  );
-  return { pools: () => visible };
 }
 
 export interface WrittenPool extends DocumentDifference {

@@ -1,5 +1,9 @@
 import { expect } from "chai";
-import { buildFactPage } from "../../../../agent/http/facts.ts";
+import { clusterRoutes } from "../../../../agent/cluster/routes.ts";
+import { buildFactPage, type FactPage } from "../../../../agent/http/facts.ts";
+import type { Route } from "../../../../agent/http/route.ts";
+import type { Drain } from "../../../../facts/drain.ts";
+import { TrieMap } from "../../../../lib/collections/trie.ts";
 import { sampleState } from "../../../support/agent/api-state.ts";
 import { assignmentFact, nodeFact, sampleTask, statusFact, taskFact } from "../../../support/cluster/facts.ts";
 
@@ -41,6 +45,27 @@ describe("GET /v1/facts", () => {
     const { facts } = sample()("kind=task");
     expect(facts).to.deep.equal([{ ...taskFact("n2", sampleTask()), kind: "task", body: sampleTask() }]);
     expect(sample()("kind=endpoint").total).to.equal(0);
+  });
+
+  it("lists drains and pools, and hides a pool's raw text from readers", async () => {
+    const { state } = sampleState();
+    const body = { target: "node", id: "n2", since: 5 } as const;
+    const drains = TrieMap.empty<Drain>().with("m1/node/n2", { owner: "m1", key: "node/n2", body });
+    const pool = { at: 7, document: JSON.stringify({ miscStr: "secret" }) };
+    const facts = () => ({ ...state.facts(), drains });
+    const route = clusterRoutes({ ...state, facts, pools: () => new Map([["edge", pool]]) }).find(
+      ({ path }) => path === "/v1/facts",
+    ) as Route;
+    const list = async (query: string, mayWrite: boolean) => {
+      const request = { query: new URLSearchParams(query), caller: { hasWriteAccess: () => mayWrite } };
+      const { body: page } = await route.answer(request as never);
+      return (page as FactPage).facts.map((fact) => fact.body);
+    };
+    expect(await list("kind=drain", false)).to.deep.equal([body]);
+    expect(await list("kind=pool", true)).to.deep.equal([{ name: "edge", ...pool }]);
+    expect(JSON.stringify(await list("", false)))
+      .to.include("miscStr")
+      .and.not.include("secret");
   });
 
   it("paginates with a stable generation while the view is unchanged", () => {
