@@ -21,6 +21,8 @@ const REPORTED = 8;
 /** If a name has at least this many records, they are cached in decoded form, because each query reads them all. */
 const MANY_RECORDS = 32;
 const MAX_DECODED = 20_000;
+/** The number of origins whose records wait for the observer in decoded form. */
+const MAX_UNREAD = 2000;
 
 /** An immutable, sorted set of records with the same name and type. */
 export interface RecordSet {
@@ -77,6 +79,8 @@ export class Zones implements ZoneLookup {
   readonly #records = new Records(this.#arena, this.#tree);
   readonly #origins = new Origins(this.#arena);
   readonly #decoded = new Map<number, DnsRecord>();
+  /** The observer usually reads an origin's records right after they have changed. */
+  readonly #unread = new Map<string, readonly DnsRecord[]>();
   /** Counts by apex node. Each entry holds a reference to its node. */
   readonly #counts = new Map<number, { names: number; records: number }>();
   /** Nodes changed since the last `settle`. Each node stays referenced until `settle` yields its name. */
@@ -136,6 +140,9 @@ export class Zones implements ZoneLookup {
   put(origin: string, records: readonly DnsRecord[]): number {
     const stored = this.#store(records);
     for (const record of this.#origins.swap(origin, stored)) this.#remove(record);
+    const isWanted = this.#observer !== undefined && this.#unread.size < MAX_UNREAD;
+    if (isWanted && stored.length > 0 && stored.length === records.length) this.#unread.set(origin, records);
+    else this.#unread.delete(origin);
     this.#observer?.("records", origin);
     return records.length - stored.length;
   }
@@ -143,6 +150,7 @@ export class Zones implements ZoneLookup {
   /** Like {@link put}, but keeps the origin's other records. */
   add(origin: string, records: readonly DnsRecord[]): void {
     this.#origins.swap(origin, this.#store(records).concat(this.#origins.swap(origin, [])));
+    this.#unread.delete(origin);
     this.#observer?.("records", origin);
   }
 
@@ -161,7 +169,9 @@ export class Zones implements ZoneLookup {
   }
 
   /** Returns undefined if the origin has no records. */
-  recordsOf(origin: string): DnsRecord[] | undefined {
+  recordsOf(origin: string): readonly DnsRecord[] | undefined {
+    const unread = this.#unread.get(origin);
+    if (this.#unread.delete(origin)) return unread;
     const records = this.#records;
     return this.#origins.get(origin)?.map((each) => records.read(each, this.#tree.nameOf(records.ownerOf(each))));
   }

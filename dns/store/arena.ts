@@ -1,7 +1,8 @@
+import type { int32 } from "bun";
 import { SIZE_CLASSES, sizeClass, wordsOfClass } from "./size-class.ts";
 
 const PAGE_BITS = 12;
-const PAGE_WORDS = 2 ** PAGE_BITS;
+const PAGE_WORDS = 1 << PAGE_BITS;
 
 /** The null block address. */
 export const NULL = 0;
@@ -10,15 +11,15 @@ export const NULL = 0;
 export class Words {
   readonly #pages: Int32Array[] = [];
 
-  get(at: number): number {
-    return this.#pages[at >>> PAGE_BITS]?.[at & (PAGE_WORDS - 1)] ?? 0;
+  get(at: number): int32 {
+    return (this.#pages[at >> PAGE_BITS]?.[at & (PAGE_WORDS - 1)] ?? 0) | 0;
   }
 
   set(at: number, value: number): void {
-    let page = this.#pages[at >>> PAGE_BITS];
+    let page = this.#pages[at >> PAGE_BITS];
     if (page === undefined) {
       page = new Int32Array(PAGE_WORDS);
-      this.#pages[at >>> PAGE_BITS] = page;
+      this.#pages[at >> PAGE_BITS] = page;
     }
     page[at & (PAGE_WORDS - 1)] = value;
   }

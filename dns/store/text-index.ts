@@ -71,8 +71,8 @@ export class TextIndex {
   copyText(entry: number, to: Uint8Array, at: number): number {
     const bytes = this.bytesOf(entry);
     const text = entry + this.#fields + ENTRY_HEADER.text;
-    for (let index = 0, word = 0; index < bytes; index++, word >>>= 8) {
-      if (index % 4 === 0) word = this.#arena.get(text + index / 4);
+    for (let index = 0, word = 0; index < bytes; index++, word >>= 8) {
+      if ((index & 3) === 0) word = this.#arena.get(text + (index >> 2));
       to[at + index] = word;
     }
     return at + bytes;
@@ -140,7 +140,7 @@ export class TextIndex {
   }
 
   #wordsFor(bytes: number): number {
-    return this.#fields + ENTRY_HEADER.text + Math.ceil(bytes / 4);
+    return this.#fields + ENTRY_HEADER.text + ((bytes + 3) >> 2);
   }
 }
 

@@ -10,6 +10,7 @@ interface Leaf<T> {
   readonly key: string;
   readonly value: T;
   readonly next: Leaf<T> | undefined;
+  readonly children?: undefined;
 }
 
 /** `bitmap` has one set bit per child, and `children` is in bit order. */
@@ -177,7 +178,7 @@ function findLeaf<T>(first: Leaf<T>, key: string): Leaf<T> | undefined {
 }
 
 function isLeaf<T>(node: TrieNode<T>): node is Leaf<T> {
-  return "key" in node;
+  return node.children === undefined;
 }
 
 /** Builds a branch for two leaves whose hashes diverge at this level or deeper. */
