@@ -48,18 +48,22 @@ export class SnapshotTail {
     if (!this.#end?.bytes) this.#files.remove(this.#path);
   }
 
-  /** Appends the writes since the last call. Does not throw, because the next snapshot reports a failing disk. */
-  extend(): void {
+  /**
+   * Appends the writes since the last call, and returns true if the file has all of them. Does not throw, because the
+   * next snapshot reports a failing disk.
+   */
+  extend(): boolean {
     const [end, owner] = [this.#end, this.#self];
-    if (end?.generation !== this.#replica.shown(owner).generation || end.bytes >= MAX_BYTES) return;
+    if (end?.generation !== this.#replica.shown(owner).generation || end.bytes >= MAX_BYTES) return false;
     const delta = this.#replica.delta({ ...end, owner, base: 0 }, MAX_BYTES - end.bytes);
-    if (delta === undefined) return;
+    if (delta === undefined) return true;
     const record = encodeRecord(delta);
     this.#end = tryOr(() => {
       if (end.bytes === 0) this.#files.replace(this.#path, record);
       else this.#files.append(this.#path, record);
       return { ...end, version: delta.to, bytes: end.bytes + record.length };
     }, undefined);
+    return this.#end?.version === delta.latest;
   }
 }
 

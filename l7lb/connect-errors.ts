@@ -27,6 +27,12 @@ interface Suspect extends ServerAddress {
 export class ConnectErrors {
   #counts: ReadonlyMap<string, number> = new Map();
   readonly #suspects = new Map<string, Suspect>();
+  readonly #onChange: () => void;
+
+  /** `onChange` runs whenever a result of `errorOf` may have changed. */
+  constructor(onChange: () => void = () => {}) {
+    this.#onChange = onChange;
+  }
 
   /** Takes the error count and the active servers of each HAProxy backend. Resolves when the probes have ended. */
   async update(
@@ -44,6 +50,7 @@ export class ConnectErrors {
       }
     }
     this.#counts = counts;
+    this.#onChange();
     await Promise.all([...this.#suspects].map(([key, suspect]) => this.#probe(key, suspect)));
   }
 
@@ -59,6 +66,7 @@ export class ConnectErrors {
     const error = await tryConnect(suspect);
     if (error === undefined) this.#suspects.delete(key);
     else Object.assign(suspect, { error, failures: suspect.failures + 1, isProbing: false });
+    this.#onChange();
   }
 }
 

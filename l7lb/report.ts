@@ -1,3 +1,4 @@
+import { memoLast, memoWeak } from "../lib/collections/memo.ts";
 import type { SharedClaim } from "../lib/net/bindings.ts";
 import type { Balancer } from "./balancer.ts";
 import { endpointOf, type Pool, type Server } from "./pool.ts";
@@ -80,10 +81,17 @@ export function listBackendEntries({ pool, balancer }: Pick<PoolReport, "pool" |
       name,
       mode,
       reachedBy: [...new Set(routesByBackend.get(name) ?? [])],
-      servers: servers.map((server) => buildServerEntry(server, observed)),
+      servers: compareServers(servers)(observed),
     };
   });
 }
+
+/** Most backends are unchanged between two calls. */
+const compareServers = memoWeak((servers: readonly Server[]) =>
+  memoLast((observed: ReadonlyMap<string, ObservedServer> | undefined): readonly ServerEntry[] =>
+    servers.map((server) => buildServerEntry(server, observed)),
+  ),
+);
 
 function buildServerEntry(server: Server, observed: ReadonlyMap<string, ObservedServer> | undefined): ServerEntry {
   const { task, ip, port, weight, reason, isLost, sharedFrom, source } = server;

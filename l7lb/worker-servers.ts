@@ -42,7 +42,9 @@ export class WorkerServers {
   #checkResults = new Map<string, string>();
   /** The local address from which each other node's address is reached. */
   readonly #sources = new Map<string, string>();
-  readonly #connectErrors = new ConnectErrors();
+  readonly #connectErrors = new ConnectErrors(() => this.#observed.clear());
+  /** The results of `observe`, which every check of the findings needs for all backends. */
+  readonly #observed = new Map<string, ReadonlyMap<string, ObservedServer>>();
 
   /** `checkPorts` has the default health check port of each group that has one. */
   constructor(control: Control, checkPorts: ReadonlyMap<string, number>) {
@@ -60,9 +62,12 @@ export class WorkerServers {
   }
 
   /** Returns a backend's servers by endpoint, or undefined if the worker has no such backend. */
-  observe(backend: string): Map<string, ObservedServer> | undefined {
+  observe(backend: string): ReadonlyMap<string, ObservedServer> | undefined {
     const groups = this.#backends.get(backend);
-    if (groups === undefined) return undefined;
+    return groups && this.#observed.getOrInsertComputed(backend, () => this.#describe(backend, groups));
+  }
+
+  #describe(backend: string, groups: BackendState): Map<string, ObservedServer> {
     const servers = new Map<string, ObservedServer>();
     for (const [name, { slots, isChecked }] of groups) {
       for (const [index, slot] of slots.entries()) {
@@ -109,6 +114,7 @@ export class WorkerServers {
   async read(): Promise<string[]> {
     const before = this.#backends;
     this.#backends = await this.#control.readServers();
+    this.#observed.clear();
     const withDownServers: string[] = [];
     const waiting = new Set<string>();
     for (const [backend, groups] of this.#backends) {
@@ -118,6 +124,7 @@ export class WorkerServers {
     }
     for (const key of this.#waiting) if (!waiting.has(key)) this.#waiting.delete(key);
     this.#checkResults = await this.#control.readCheckResults(withDownServers.slice(0, MAX_EXPLAINED_BACKENDS));
+    this.#observed.clear();
     await this.#checkConnections();
     return [...this.#backends].flatMap(([name, now]) => (summarize(now) === summarize(before.get(name)) ? [] : name));
   }
@@ -160,6 +167,7 @@ export class WorkerServers {
     }
     const commands = [...enabling, ...disabling];
     if (commands.length > 0) this.#backends.set(backend, await this.#control.changeServers(backend, commands));
+    this.#observed.delete(backend);
     return { changes, isComplete: left === 0 };
   }
 

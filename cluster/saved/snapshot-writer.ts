@@ -19,6 +19,11 @@ const SAVE_DELAY_FACTOR = 100;
 const MAX_PAUSE_MS = 5000;
 /** Raises that cap above 25,000 facts, where constant task changes would otherwise keep the agent encoding. */
 const MAX_PAUSE_PER_FACT_MS = 0.2;
+/**
+ * While the tail has all of the node's own writes, a save adds only facts that the peers can supply. Each save encodes
+ * every fact, so a large cluster collects more changes for it.
+ */
+const COVERED_PAUSE = { perFactMs: 4, maxMs: 30_000 };
 /** A large load postpones the save, which would otherwise encode every fact again and again. */
 const MAX_LOAD_DELAY_MS = 15_000;
 /** Save even without changes, so that the snapshot's age shows how long the node was down. */
@@ -29,7 +34,7 @@ export interface SnapshotWriterOptions extends Pick<Services, "files" | "log" | 
   readonly path: string;
   readonly state: () => NodeState;
   /** Omitted if the node has no peers that hold its facts. */
-  readonly tail?: SnapshotTail;
+  readonly tail?: Pick<SnapshotTail, "extend" | "restart">;
   readonly load?: { readonly isActive: boolean };
   /** Records failed saves. */
   readonly retries: Retries;
@@ -57,6 +62,7 @@ export class SnapshotWriter {
   readonly #options: SnapshotWriterOptions;
   readonly #controller: Controller;
   #cancelSave: Cancel | undefined;
+  #saveAt = 0;
   /** Duration of the last save, excluding pauses. */
   #workedMs = 0;
   #savedFacts = 0;
@@ -79,10 +85,17 @@ export class SnapshotWriter {
   /** Schedules a save after a change. */
   scheduleSave(): void {
     const { clock, tail } = this.#options;
-    tail?.extend();
+    const isCovered = tail?.extend() === true;
+    const now = clock.monotonic();
     const maxPauseMs = Math.max(MAX_PAUSE_MS, MAX_PAUSE_PER_FACT_MS * this.#savedFacts);
-    const pauseMs = Math.min(maxPauseMs, SAVE_DELAY_FACTOR * this.#workedMs);
-    if (this.#cancelSave === undefined) this.#saveAfter(pauseMs, clock.monotonic() + MAX_LOAD_DELAY_MS);
+    const pauseMs = Math.max(
+      Math.min(maxPauseMs, SAVE_DELAY_FACTOR * this.#workedMs),
+      isCovered ? Math.min(COVERED_PAUSE.maxMs, COVERED_PAUSE.perFactMs * this.#savedFacts) : 0,
+    );
+    if (this.#cancelSave !== undefined && (isCovered || this.#saveAt <= now + pauseMs)) return;
+    this.#cancelSave?.();
+    this.#saveAt = now + pauseMs;
+    this.#saveAfter(pauseMs, now + MAX_LOAD_DELAY_MS);
   }
 
   #saveAfter(pauseMs: number, deadline: number): void {

@@ -1,4 +1,4 @@
-import type { Kernel } from "../../kernel/kernel.ts";
+import type { Kernel, Link } from "../../kernel/kernel.ts";
 import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
 import { IP_KEYWORD } from "../../kernel/packet-path/rules/fields.ts";
 import type { Family } from "../../lib/address.ts";
@@ -25,6 +25,8 @@ export interface TransitOptions {
   readonly isRouter?: boolean;
   /** Lists the backends on Docker's default bridge that overlay containers may reach. By default, the recorded ones. */
   readonly listBackends?: () => readonly HostService[];
+  /** Replaces `kernel.links` in a process that follows the kernel's changes. */
+  readonly listLinks?: () => readonly Link[];
 }
 
 /** Enables forwarding for one address family, without making the host a router. The plugins and the agent share it. */
@@ -94,7 +96,7 @@ export class TransitFilter {
   }
 
   #apply(candidate: ForwardingOwner): boolean {
-    const { kernel, files, family, note, isRouter, listBackends } = this.#options;
+    const { kernel, files, family, note, isRouter, listBackends, listLinks } = this.#options;
     const isForeign = candidate === "foreign" || isRouter || isDeclaredRouter(files, family);
     const owner = isForeign ? "foreign" : { ...candidate, ...(listBackends && { backends: listBackends() }) };
     this.#save(owner);
@@ -102,7 +104,7 @@ export class TransitFilter {
       const commands =
         owner === "foreign"
           ? []
-          : buildTransitCommands(family, classifyLinks(kernel, family, owner), owner.backends ?? []);
+          : buildTransitCommands(family, classifyLinks(kernel, family, owner, listLinks?.()), owner.backends ?? []);
       const hadTable = this.#table.exists();
       this.#table.put(commands);
       if (hadTable !== commands.length > 0)

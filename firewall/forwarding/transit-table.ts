@@ -41,8 +41,13 @@ export interface TransitLinks {
   readonly isDockerFiltering: boolean;
 }
 
-export function classifyLinks(kernel: Kernel, family: Family, forwarding: OwnForwarding): TransitLinks {
-  const links = kernel.links().filter(({ name }) => PLAIN_NAME.test(name));
+export function classifyLinks(
+  kernel: Kernel,
+  family: Family,
+  forwarding: OwnForwarding,
+  all: readonly Link[] = kernel.links(),
+): TransitLinks {
+  const links = all.filter(({ name }) => PLAIN_NAME.test(name));
   const isManaged = ({ alias }: Link): boolean => alias?.startsWith("dcos-net") === true;
   const listMasters = (isPort: (link: Link) => boolean) => new Set(links.filter(isPort).map(({ master }) => master));
   const [withContainers, withCables] = [listMasters(isManaged), listMasters(isPhysical)];

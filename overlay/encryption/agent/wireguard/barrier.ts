@@ -3,6 +3,7 @@ import type { Kernel, Link } from "../../../../kernel/kernel.ts";
 import { ManagedTable } from "../../../../kernel/packet-path/drift/managed-table.ts";
 import { TC_PRIORITIES } from "../../../../kernel/packet-path/identifiers.ts";
 import { findFilteredLinks, setRangeFilter } from "../../../../kernel/range-filter/range-filter.ts";
+import { memoUntilChange } from "../../../../lib/collections/memo.ts";
 import { messageOf } from "../../../../lib/error.ts";
 import type { Log } from "../../../../lib/log.ts";
 import { listUplinks } from "../../../underlay.ts";
@@ -20,12 +21,14 @@ export class PlaintextBarrier {
   problem: EncryptionProblem | undefined;
   readonly #kernel: Kernel;
   readonly #log: Log;
+  readonly #findUplinks: (self: ClusterNode) => Link[];
   readonly #table: ManagedTable;
   #isRemoved = false;
 
   constructor(kernel: Kernel, log: Log) {
     this.#kernel = kernel;
     this.#log = log;
+    this.#findUplinks = memoUntilChange(kernel, (self) => findUplinks(kernel, self));
     this.#table = new ManagedTable(kernel.nftables, ENCRYPTION_TABLE);
   }
 
@@ -39,7 +42,7 @@ export class PlaintextBarrier {
     this.problem = undefined;
     let uplinks: Link[] = [];
     this.#attempt(FILTER_REMEDY, () => {
-      uplinks = findUplinks(this.#kernel, self);
+      uplinks = this.#findUplinks(self);
       filterUplinks(this.#kernel, this.#log, cluster, self, uplinks);
     });
     this.#attempt("install libnftables and load nf_tables; no container can start until then", () => {

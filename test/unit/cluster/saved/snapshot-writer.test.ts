@@ -136,6 +136,28 @@ describe("the snapshot writer", () => {
     expect(saves).to.equal(before + 1);
   });
 
+  it("waits longer in a large cluster, unless the tail lacks one of the node's own writes", async () => {
+    await reconciler.stop();
+    logs = [logOf("a", 5000)];
+    let isCovered = true;
+    const tail = { extend: () => isCovered, restart: () => {} };
+    const state = () => ({ savedAt: ++saves, generation: 1, members: [], logs });
+    const files = { ...linuxFiles, flush: async () => {} };
+    reconciler = new SnapshotWriter({ path: path(), state, tail, files, clock, random: () => 0.5, log, retries });
+    await clock.advance(1000);
+    const before = saves;
+    reconciler.scheduleSave();
+    await clock.advance(19_000);
+    expect(saves).to.equal(before);
+    await clock.advance(2000);
+    expect(saves).to.equal(before + 1);
+    reconciler.scheduleSave();
+    isCovered = false;
+    reconciler.scheduleSave();
+    await clock.advance(1000);
+    expect(saves).to.equal(before + 2);
+  });
+
   it("writes a final snapshot on stop", async () => {
     const before = saves;
     await reconciler.stop();
