@@ -49,6 +49,14 @@ export function listPodMembers(
   return groupByPod(inventory.claimants(address)).get(workload.pod) ?? [workload];
 }
 
+/** Gives a pod the labels and groups of all its tasks. In a conflict, the first task's label is used. */
+export function mergeLabelsAndGroups(members: readonly Workload[]): { labels: Workload["labels"]; groups: string[] } {
+  return {
+    labels: Object.fromEntries(members.toReversed().flatMap(({ labels }) => Object.entries(labels))),
+    groups: [...new Set(members.flatMap(({ networkGroups }) => networkGroups))].sort(),
+  };
+}
+
 /** Each of a thousand members may ask for the others. */
 const groupByPod = memoWeak((claimants: readonly Workload[]) =>
   Map.groupBy(

@@ -1,4 +1,4 @@
-import { listPodMembers } from "../inventory/holder.ts";
+import { listPodMembers, mergeLabelsAndGroups } from "../inventory/holder.ts";
 import type { WorkloadKind } from "../inventory/record.ts";
 import type { TaskPort } from "../inventory/task.ts";
 import type { Inventory, Workload, WorkloadAddress } from "../inventory/workload.ts";
@@ -91,10 +91,8 @@ function locate({ tasks }: Workload, entry: WorkloadAddress): Omit<WorkloadAddre
   return listed.path === "conflict" ? undefined : { address: listed.address, network: listed.network };
 }
 
-/** Gives a pod the labels, groups and ports of all its tasks. In a conflict, the first task's label is used. */
 const mergePod = memoWeak((members: readonly Workload[]) => ({
-  labels: Object.fromEntries(members.toReversed().flatMap(({ labels }) => Object.entries(labels))),
-  groups: [...new Set(members.flatMap(({ networkGroups }) => networkGroups))].sort(),
+  ...mergeLabelsAndGroups(members),
   omittedLabels: Math.max(...members.map(({ omittedLabels }) => omittedLabels)),
   ports: [...new Map(members.flatMap(listDeclaredPorts).map((port) => [JSON.stringify(port), port])).values()],
 }));

@@ -7,7 +7,7 @@ import type { Services } from "../../lib/services.ts";
 import type { RuntimeNames } from "../adapters/cni/containerd.ts";
 import type { MesosContainer } from "../adapters/mesos/containers.ts";
 import { CNI_PREFIX, type ContainerReport, UNKNOWN_RUNTIME } from "../container.ts";
-import { chooseHolder, listPodMembers } from "../holder.ts";
+import { chooseHolder, listPodMembers, mergeLabelsAndGroups } from "../holder.ts";
 import { extractIdentity, type Identity } from "../identity.ts";
 import { LIMIT } from "../limit.ts";
 import { type HostPortRange, type HostPorts, isTaskKey } from "../record.ts";
@@ -427,12 +427,10 @@ function copyIdentity(owner: Workload, owned: readonly string[], inventory: Inve
   return { framework, name, group, service, ...mergeIdentities(listPodMembers(inventory, owner, owned)) };
 }
 
-const mergeIdentities = memoWeak((members: readonly Workload[]) => ({
-  identity: extractIdentity(
-    members.toReversed().flatMap(({ labels }) => Object.entries(labels)),
-    members.flatMap(({ networkGroups }) => networkGroups),
-  ),
-}));
+const mergeIdentities = memoWeak((members: readonly Workload[]) => {
+  const { labels, groups } = mergeLabelsAndGroups(members);
+  return { identity: extractIdentity(Object.entries(labels), groups) };
+});
 
 /** Other nodes can use the addresses of these networks for other containers. */
 function describeLocalContainer({ id, local = [] }: LocalContainer): Lease {
