@@ -55,8 +55,8 @@ function describePublished({ vips }: AgentStatus, { routes, failingRoutes, hasAl
     ...(routes.length === 0 ? [] : [formatList(routes, MAX_ROUTES)]),
     ...(vips?.services ? [formatCount(vips.services, "virtual IP")] : []),
     ...(withPorts === 0 ? [] : [`ports of ${formatCount(withPorts, "container")}`]),
-    ...(failingRoutes === 0 ? [] : [`${formatCount(failingRoutes, "failing route")} (see \`dcos-net ui\`)`]),
+    ...(failingRoutes.length === 0 ? [] : [`unavailable: ${formatList(failingRoutes, MAX_ROUTES)}`]),
     ...(hasAllRoutes ? [] : ["the list of hostnames is incomplete"]),
   ];
-  return { text: parts.join("; ") || "nothing", tone: failingRoutes === 0 ? undefined : "warning" };
+  return { text: parts.join("; ") || "nothing", tone: failingRoutes.length === 0 ? undefined : "warning" };
 }

@@ -6,7 +6,7 @@ import { POOL_SOURCE } from "../../inventory/task.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { ignoreNetError } from "../../lib/error.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
-import type { L7View } from "../../web/api/shape-l7.ts";
+import type { L7Row, L7View } from "../../web/api/shape-l7.ts";
 
 const POLL_MS = 200;
 const MAX_APPLICATIONS = 200;
@@ -19,8 +19,8 @@ export interface Totals {
   readonly withPorts: number;
   /** The hostnames of the layer 7 load balancers, or their ports if they have no hostname. */
   readonly routes: readonly string[];
-  /** The number of labeled applications that clients cannot reach. */
-  readonly failingRoutes: number;
+  /** The applications that clients cannot reach, each with its state. */
+  readonly failingRoutes: readonly string[];
   readonly hasAllRoutes: boolean;
 }
 
@@ -44,7 +44,7 @@ export async function fetchTotals(app: App, node: string, timeoutMs: number): Pr
       workloads,
       localWorkloads,
       withPorts: total,
-      ...(view === undefined ? { routes: [], failingRoutes: 0, hasAllRoutes: false } : listRoutes(view)),
+      ...(view === undefined ? { routes: [], failingRoutes: [], hasAllRoutes: false } : listRoutes(view)),
     }),
     ignoreNetError,
   );
@@ -67,7 +67,12 @@ function listRoutes({ rows, total, coverage }: L7View): Pick<Totals, "routes" | 
   const named = served.filter(({ link }) => link !== undefined);
   return {
     routes: [...new Set((named.length > 0 ? named : served).map(({ text }) => text))].sort(),
-    failingRoutes: failing.length,
+    failingRoutes: failing.map(describeFailure),
     hasAllRoutes: rows.length === total && !coverage.isPending && coverage.gaps.length === 0,
   };
+}
+
+function describeFailure(row: L7Row): string {
+  const { text = row.name } = row.routes.find(({ link }) => link !== undefined) ?? row.routes[0] ?? {};
+  return `${text} (${row.condition === "failing" ? row.state : `certificate: ${row.certificate?.state}`})`;
 }

@@ -153,7 +153,7 @@ export function countReplacedKinds({ workloads, drains }: Snapshot, pools: numbe
   return [...parts, ["drain", drains.size], ["pool", pools]];
 }
 
-/** Returns the drains and pools in the form in which that release lists them. The local node owns its copy of a pool. */
+/** Returns the drains and pools as that release lists them. Each node owns its copy of a pool. */
 export function describeObjects(
   drains: Snapshot["drains"],
   pools: ReadonlyMap<string, StoredPool>,

@@ -21,7 +21,7 @@ const MAX_IDLE_SERVERS = 3;
 export function addL7(program: Command, app: App): void {
   const l7 = program.command("l7").description("inspect and run layer 7 load balancers");
   withApi(l7.command("ls"))
-    .description("list services with their tasks and HAProxy state; exits 1 if a service is not served")
+    .description("list services with their tasks and HAProxy state; exits 1 if a service has tasks but is not served")
     .action((options: ApiOptions) => list(app, options));
   addL7Check(l7, app);
   addMarathonLb(l7, app);

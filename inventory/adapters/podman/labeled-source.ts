@@ -1,3 +1,4 @@
+import type { NetError } from "../../../lib/error.ts";
 import type { ContainerReport } from "../../container.ts";
 import type { Identity } from "../../identity.ts";
 import { keyOfTask, type Task, taskKey } from "../../task.ts";
@@ -50,6 +51,10 @@ export class LabeledSource implements Source {
 
   get isIdle(): boolean {
     return this.#source.isIdle === true;
+  }
+
+  listTaskProblems(): readonly NetError[] {
+    return this.#source.listTaskProblems?.() ?? [];
   }
 
   start(sink: SourceSink): void {

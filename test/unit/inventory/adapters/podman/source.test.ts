@@ -13,6 +13,7 @@ import {
 } from "../../../../../inventory/adapters/podman/source.ts";
 import type { SourceSink } from "../../../../../inventory/adapters/source.ts";
 import { formatService } from "../../../../../inventory/workload.ts";
+import { NetError } from "../../../../../lib/error.ts";
 import { FakeDisk } from "../../../../fake-kernel/files.ts";
 import { FakeOverlays, sampleContainer } from "../../../../support/cluster/endpoints.ts";
 import { taskFact } from "../../../../support/cluster/facts.ts";
@@ -278,6 +279,12 @@ describe("the Podman source", () => {
     const host = await new Host({ ...VIP, VIP_0: "no port" }).attach();
     expect(host.source.listTaskProblems()[0]?.message).to.contain("container web");
     expect(host.workloads[0]?.labels).to.deep.equal({ tier: "front" });
+  });
+
+  it("passes on the problems of single task files", () => {
+    const problems = [new NetError("invalid", { tried: "read a.yaml", reason: "it is not valid" })];
+    const files = { name: "file", start() {}, stop: async () => {}, listTaskProblems: () => problems };
+    expect(new LabeledSource(files, new Host(VIP).source).listTaskProblems()).to.deep.equal(problems);
   });
 
   it("leaves an address to the task file that describes it", async () => {
