@@ -67,11 +67,10 @@ describeLab("a user with read-only access to the API", () => {
 
   it("gets an error instead of an incomplete backup, while root reads everything", async () => {
     await retry(async () => expect(await readStatus(NOBODY, "/v1/backup")).to.equal("403"));
-    for (const path of ["/v1/pools", "/v1/backup", "/v2/pools", "/config", "/pools/web"]) {
+    for (const path of ["/v1/pools", "/v1/backup", "/v1/facts", "/v2/pools", "/config", "/pools/web"]) {
       expect(await host.must(`curl -s ${API}${path}`), path).to.include(SECRET);
       expect(await host.must(`curl -s -H 'Via: proxy' ${API}${path}`), path).not.to.include(SECRET);
     }
-    expect(await host.must(`curl -s ${API}/v1/facts`)).not.to.include(SECRET);
   });
 
   it("cannot read a backup that root has redirected to a file", async () => {
