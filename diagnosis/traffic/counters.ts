@@ -1,7 +1,8 @@
 import type { Nftables } from "../../kernel/nft/nftables.ts";
 import type { TimedSetReader } from "../../kernel/nft/timed-set.ts";
 import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
-import { applyCommands } from "../../kernel/packet-path/rules/commands.ts";
+import { applyCommands, changesChain } from "../../kernel/packet-path/rules/commands.ts";
+import type { Command } from "../../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES, type Family } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { forEachSliced } from "../../lib/scheduling/time-slice.ts";
@@ -37,6 +38,8 @@ export class TrafficCounters {
   readonly #layoutHash: string;
   #checkpoint: Checkpoint | undefined;
   #input: TableInput | undefined;
+  /** The commands with which this process has last written the chains. */
+  #chains: readonly Command[] | undefined;
   #isSaved = true;
 
   constructor(options: CountersOptions, layout = IP_COUNTERS) {
@@ -61,8 +64,14 @@ export class TrafficCounters {
     const known = this.#checkpoint ?? (await file.load());
     const { declarations, buildContents } = this.#layout;
     const kept = known?.fingerprint === this.#fingerprint() ? known : undefined;
-    if (kept === undefined) this.#table.rewrite((writer) => writer.replace([...declarations, ...buildContents(input)]));
-    else this.#table.rewrite(() => applyCommands(nftables, buildContents(input)));
+    const contents = buildContents(input);
+    const [sets, chains] = [contents.filter((each) => !changesChain(each)), contents.filter(changesChain)];
+    // A new container changes only the sets, and the rules take several times as long to load.
+    const update = Bun.deepEquals(chains, this.#chains) ? sets : contents;
+    this.#chains = undefined;
+    if (kept === undefined) this.#table.rewrite((writer) => writer.replace([...declarations, ...contents]));
+    else this.#table.rewrite(() => applyCommands(nftables, update));
+    this.#chains = chains;
     const values = kept ?? { readAt: clock.monotonic(), overflow: 0, baseline: new Baseline() };
     this.#input = input;
     this.#checkpoint = { ...values, fingerprint: this.#fingerprint() };

@@ -31,6 +31,11 @@ export function applyCommands(nftables: Nftables, commands: readonly Command[]):
   nftables.run(commands);
 }
 
+/** Returns true for a command that concerns a chain or a rule. */
+export function changesChain({ action }: Command): boolean {
+  return action.endsWith(" chain") || action.endsWith(" rule");
+}
+
 /** Also wakes a dormant table. */
 export function addTable(table: Table): DirectCommand {
   return new Command<true>("add table", table, "", ({ family, name }) => encodeTable(family, name, 0).message);
