@@ -1,7 +1,7 @@
 import { migrateOwnLog } from "../history/migrations/container-facts.ts";
 import { checkMesosUrls } from "../inventory/adapters/mesos/create.ts";
+import { currentAddresses } from "../kernel/listings.ts";
 import { parseIp } from "../lib/address.ts";
-import { memoUntilChange } from "../lib/collections/memo.ts";
 import { validateStore } from "./allocation/open-store.ts";
 import { ClusterMode, type ClusterModeOptions } from "./cluster-mode.ts";
 import { isDiscovered } from "./dcos/discovery.ts";
@@ -76,14 +76,13 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       findGossipSource: (node) => nat.paths().get(node)?.address,
       currentSecret: () => peers.trust.commands.secretForJoin(),
     });
-    const listAddresses = memoUntilChange(kernel, () => kernel.addresses());
     const nat = new NatPaths({
       self: id,
       own: describeOwnNat(config),
       gossipPort: config.gossip_port,
       clock,
       seeds: seedWatch,
-      isOnLink: (other) => isOnLink(listAddresses(), parseIp(other)),
+      isOnLink: (other) => isOnLink(currentAddresses(kernel), parseIp(other)),
       onChange: () => onChange(),
     });
     const member = await ClusterMember.start({

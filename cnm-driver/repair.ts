@@ -1,5 +1,6 @@
 import type { TableCache } from "../firewall/firewall.ts";
 import type { Kernel, Link } from "../kernel/kernel.ts";
+import { currentLinks } from "../kernel/listings.ts";
 import { formatPrefix, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import { sameItems } from "../lib/collections/memo.ts";
 import { messageOf, tryOr } from "../lib/error.ts";
@@ -97,7 +98,7 @@ export class Repairer {
         problems.push(`${what}: ${messageOf(error)}`);
       }
     };
-    const links = driver.store.endpoints().length === 0 ? [] : kernel.links();
+    const links = driver.store.endpoints().length === 0 ? [] : currentLinks(kernel);
     const state: PassState = { links: new Map(links.map((link) => [link.name, link])), tables: new Map() };
     const applied = new Map<string, AppliedSettings>();
     for (const network of driver.store.networks()) {

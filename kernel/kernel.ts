@@ -81,6 +81,8 @@ export interface Link {
   readonly master: number | undefined;
   /** Index of the veth peer or lower device, in the namespace that contains that link. */
   readonly peer: number | undefined;
+  /** Set if `peer` is in another namespace. Links with the same ID lead to the same namespace. */
+  readonly peerNetnsId?: number;
   readonly vxlan:
     | { readonly vni: number; readonly port: number; readonly learning: boolean; readonly local: Ip | undefined }
     | undefined;

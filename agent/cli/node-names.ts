@@ -1,4 +1,4 @@
-import { NetError } from "../../lib/error.ts";
+import { ignoreNetError } from "../../lib/error.ts";
 import type { App } from "../feature.ts";
 import type { NodeEntry } from "../http/nodes.ts";
 import { type ApiOptions, queryAgent } from "./api-option.ts";
@@ -9,14 +9,12 @@ export type NodeNamer = (idOrAddress: string) => string;
 export const keepNodeId: NodeNamer = (text) => text;
 
 export async function loadNodeNames(app: App, options: ApiOptions): Promise<NodeNamer> {
-  if (options.json === true) return keepNodeId;
-  try {
-    return nameNodes((await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[]);
-  } catch (error) {
-    // A static cluster has no node list, and a listing is still correct with IDs.
-    if (error instanceof NetError) return keepNodeId;
-    throw error;
-  }
+  return options.json === true ? keepNodeId : nameNodes(await loadNodes(app, options));
+}
+
+/** A static cluster has no node list, and a listing is still correct with IDs. */
+export async function loadNodes(app: App, options: ApiOptions): Promise<readonly NodeEntry[]> {
+  return ((await queryAgent(app, options, "/v1/nodes").catch(ignoreNetError)) ?? []) as readonly NodeEntry[];
 }
 
 /** A reinstalled host appears twice, with one name and address, so its nodes keep their IDs. */

@@ -56,13 +56,14 @@ export function buildFactPage(
   const kind = readChoice("kind", requestedKind, LISTED_KINDS);
   const snapshot = state.facts();
   const facts: ReadonlyMap<string, ListedFact> = (isPartKind(kind) ? indexParts : indexByName)(snapshot);
-  const objects = new Map(describeObjects(snapshot.drains, state.pools(), state.self.id));
+  const objects = new Map(isPartKind(kind) ? [] : describeObjects(snapshot.drains, state.pools(), state.self.id));
   const find = (name: string): ListedFact | undefined => {
     const fact = facts.get(name) ?? objects.get(name);
     const matches = (kind === undefined || fact?.kind === kind) && (owner === undefined || fact?.owner === owner);
     return matches ? fact : undefined;
   };
-  const names = objects.size === 0 ? namesOf(facts) : [...namesOf(facts), ...objects.keys()].sort();
+  // Sorting merges the two runs in linear time.
+  const names = objects.size === 0 ? namesOf(facts) : [...namesOf(facts), ...[...objects.keys()].sort()].sort();
   const { entries, total, next } = paginate(names, find, readPage(limit, after));
   return {
     generation: snapshot.generation,

@@ -1,12 +1,10 @@
 import { type Command, Option } from "commander";
-import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
+import { type ApiOptions, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
 import { resolveNodeId } from "../../agent/cli/arguments.ts";
-import { keepNodeId, loadNodeNames, type NodeNamer } from "../../agent/cli/node-names.ts";
+import { keepNodeId, loadNodes, type NodeNamer, nameNodes } from "../../agent/cli/node-names.ts";
 import { formatAge, formatCount, type Line, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import { type FactPage, LISTED_KINDS, type ListedFact } from "../../agent/http/facts.ts";
-import type { NodeEntry } from "../../agent/http/nodes.ts";
-import { ignoreNetError } from "../../lib/error.ts";
 
 interface Options extends ApiOptions {
   readonly kind?: ListedFact["kind"];
@@ -22,17 +20,13 @@ export function addFacts(program: Command, app: App): void {
 }
 
 async function list(app: App, options: Options): Promise<void> {
-  const { kind } = options;
-  const owner = options.owner && (await resolveOwner(app, options, options.owner));
-  const facts = await queryAgentPages(app, options, "/v1/facts", { kind, owner }, (page: FactPage) => page.facts);
-  const nameNode = await loadNodeNames(app, options);
-  show(app.out, options.json === true, facts, (output) => formatFacts(output, Date.now(), nameNode));
-}
-
-/** A static cluster has no node list, and a fact can outlive its owner's entry. */
-async function resolveOwner(app: App, options: Options, selector: string): Promise<string> {
-  const resolve = (nodes: unknown): string => resolveNodeId(selector, nodes as readonly NodeEntry[]);
-  return (await queryAgent(app, options, "/v1/nodes").then(resolve).catch(ignoreNetError)) ?? selector;
+  const query = (owner: string | undefined) =>
+    queryAgentPages(app, options, "/v1/facts", { kind: options.kind, owner }, (page: FactPage) => page.facts);
+  const [byId, nodes] = await Promise.all([query(options.owner), loadNodes(app, options)]);
+  // A fact can outlive its owner's entry in the list of nodes, so an ID is not looked up there.
+  const name = byId.length === 0 && nodes.length > 0 ? options.owner : undefined;
+  const facts = name === undefined ? byId : await query(resolveNodeId(name, nodes));
+  show(app.out, options.json === true, facts, (output) => formatFacts(output, Date.now(), nameNodes(nodes)));
 }
 
 /** Formats one line per fact, then the total. `now` is Unix time in milliseconds. */

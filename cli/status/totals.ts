@@ -61,7 +61,11 @@ async function waitForAllNodes(fetchView: () => Promise<L7View>, timeoutMs: numb
   return view;
 }
 
-function listRoutes({ rows, total, coverage }: L7View): Pick<Totals, "routes" | "failingRoutes" | "hasAllRoutes"> {
+export function listRoutes({
+  rows,
+  total,
+  coverage,
+}: L7View): Pick<Totals, "routes" | "failingRoutes" | "hasAllRoutes"> {
   const failing = rows.filter(({ condition, certificate }) => [condition, certificate?.condition].includes("failing"));
   const served = rows.flatMap((row) => (row.isServed && !failing.includes(row) ? row.routes : []));
   const named = served.filter(({ link }) => link !== undefined);

@@ -1,7 +1,7 @@
 import type { Kernel, LinkAddress } from "../../kernel/kernel.ts";
+import { currentAddresses } from "../../kernel/listings.ts";
 import { equalIp, formatIp, type Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { memoUntilChange } from "../../lib/collections/memo.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import {
@@ -72,7 +72,7 @@ export class HostWatch {
     this.#facts = options.facts;
     this.#reported = options.facts;
     const { previousAddress: previous, kernel } = options;
-    this.#listAddresses = memoUntilChange(kernel, () => kernel.addresses());
+    this.#listAddresses = () => currentAddresses(kernel);
     const isMissing = previous !== undefined && findLink(kernel.addresses(), previous) === undefined;
     this.#link = findLink(kernel.addresses(), options.facts.addresses.address);
     this.#preferred = isMissing ? { address: previous, address6: undefined } : options.facts.addresses;

@@ -1,4 +1,3 @@
-import type { Fact } from "../../facts/fact.ts";
 import { migrateOwnLog } from "../../history/migrations/container-facts.ts";
 import { STATIC_CAPABILITIES } from "../../history/previous-release/peers.ts";
 import type { ContainerInspection } from "../../inventory/adapters/docker/container.ts";
@@ -29,7 +28,7 @@ import { Drains } from "../view/drains.ts";
 import { LocalFacts } from "../view/local-facts.ts";
 import { buildL7Field } from "../view/node-l7.ts";
 import { OwnFacts } from "../view/own-facts.ts";
-import { buildStaticFacts, diffStaticFacts, nodeAddresses, STATIC_REQUEST } from "./facts.ts";
+import { diffStaticFacts, nodeAddresses, STATIC_REQUEST } from "./facts.ts";
 import { NodesFile } from "./nodes.ts";
 
 const CONTAINERS_POLL_MS = 10_000;
@@ -64,7 +63,6 @@ export class StaticCluster implements ClusterSource {
   readonly #ownSubnets = new OwnSubnets();
   readonly #sources: TaskSources;
   /** The facts from the nodes file that are currently in the view. */
-  #appliedFacts: readonly Fact[] = [];
   #appliedCluster: Cluster | undefined;
   readonly #cancelContainerPoll: Cancel;
   #attempts = 0;
@@ -229,10 +227,9 @@ export class StaticCluster implements ClusterSource {
     const { name, clock } = this.#options;
     const { cluster } = this.#file.current();
     if (cluster === this.#appliedCluster) return;
+    const changes = diffStaticFacts(this.#appliedCluster, cluster, name, clock.now());
     this.#appliedCluster = cluster;
-    const facts = buildStaticFacts(cluster, name, clock.now());
-    this.facts.view.apply(diffStaticFacts(this.#appliedFacts, facts));
-    this.#appliedFacts = facts;
+    this.facts.view.apply(changes);
     this.#ownSubnets.update(cluster, name);
   }
 }

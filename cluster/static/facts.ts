@@ -32,9 +32,18 @@ export function buildStaticFacts(cluster: Cluster, self: string, observedAt: num
   });
 }
 
-/** Returns the changes that update a view from `before` to `after`. A fact with an equal body stays as it is. */
-export function diffStaticFacts(before: readonly Fact[], after: readonly Fact[]): FactChange[] {
-  const index = (facts: readonly Fact[]) => new Map(facts.map((fact) => [`${fact.owner} ${factName(fact)}`, fact]));
+/** Returns the changes that update a view from the facts of `before` to those of `after`. */
+export function diffStaticFacts(before: Cluster | undefined, after: Cluster, self: string, now: number): FactChange[] {
+  const hasSameSettings = Bun.deepEquals({ ...before, nodes: [] }, { ...after, nodes: [] });
+  const earlier = new Map(hasSameSettings ? before?.nodes.map((node) => [node.name, node]) : []);
+  const unchanged = new Set(
+    after.nodes.flatMap((node) => (Bun.deepEquals(node, earlier.get(node.name)) ? node.name : [])),
+  );
+  const index = (cluster: Cluster | undefined): Map<string, Fact> => {
+    const nodes = cluster?.nodes.filter(({ name }) => !unchanged.has(name)) ?? [];
+    const facts = buildStaticFacts({ ...(cluster ?? after), nodes }, self, now);
+    return new Map(facts.map((fact) => [`${fact.owner} ${factName(fact)}`, fact]));
+  };
   const [old, current] = [index(before), index(after)];
   const removed = [...old].filter(([key]) => !current.has(key));
   const changed = [...current].filter(([key, { body }]) => !Bun.deepEquals(body, old.get(key)?.body));

@@ -11,11 +11,8 @@ import { messageOf } from "../../lib/error.ts";
 import type { Services } from "../../lib/services.ts";
 import { compareText } from "../../lib/text/compare.ts";
 
-/** The host end of a veth pair. Links with the same `netnsId` lead to the same container. */
-export interface HostLink {
-  readonly link: Pick<Link, "index" | "name" | "alias">;
-  readonly netnsId: number | undefined;
-}
+/** The host end of a veth pair. */
+export type HostLink = Pick<Link, "index" | "name" | "alias" | "peerNetnsId">;
 
 export interface LocalContainerOptions extends Pick<Services, "files" | "log"> {
   readonly dataDir: string;
@@ -61,15 +58,15 @@ export class LocalContainers {
     const links = listLinks();
     const directories = files.list(dataDir);
     // Other plugins keep their leases in the same directory.
-    const hasLink = (name: string): boolean => links.some(({ link }) => link.alias?.startsWith(networkAlias(name)));
+    const hasLink = (name: string): boolean => links.some(({ alias }) => alias?.startsWith(networkAlias(name)));
     const networks = [...new Set([...directories, ...this.#attached.keys()])].filter(
       (name) => overlays.includes(name) || (name !== DNS_LINK_NETWORK && hasLink(name)),
     );
     const docker = directories.filter((name) => overlays.some((overlay) => name === leaseNetwork(overlay, 4)));
     // A container gets its host ports after its lease.
     this.#watch([dataDir, ...[...networks, ...docker].map((name) => `${dataDir}/${name}`), RECORD_DIRECTORY]);
-    const byName = new Map(links.map((host) => [host.link.name, host]));
-    const endpoints = listDockerEndpoints({ link: (name) => byName.get(name)?.link }).map(
+    const byName = new Map(links.map((host) => [host.name, host]));
+    const endpoints = listDockerEndpoints({ link: (name) => byName.get(name) }).map(
       ({ endpointId: id, addresses }): Interface => ({
         id,
         runtime: "docker",
@@ -85,12 +82,12 @@ export class LocalContainers {
   }
 
   #listCniInterfaces(networks: readonly string[], ranges: readonly Prefix[], links: readonly HostLink[]): Interface[] {
-    const byAlias = new Map(links.map((host) => [host.link.alias, host]));
+    const byAlias = new Map(links.map((host) => [host.alias, host]));
     const linked = new Set<string>();
     const attached = new Map<string, readonly LinkedLease[]>();
     const listLeases = (network: string): readonly HeldLease[] => {
       const findPort = ({ holder: { id, ifname = "" } }: HeldLease): number | undefined =>
-        byAlias.get(attachmentAlias({ network, containerId: id, ifname }))?.link.index;
+        byAlias.get(attachmentAlias({ network, containerId: id, ifname }))?.index;
       const read = this.#readLeases(network).map((lease) => ({ ...lease, port: findPort(lease) }));
       const kept = this.#attached.get(network)?.filter((lease) => findPort(lease) === lease.port) ?? [];
       const leases = [...new Map([...read, ...kept].map((lease) => [formatIp(lease.ip), lease])).values()];
@@ -155,18 +152,16 @@ export class LocalContainers {
 /** Combines the interfaces that have the same container ID or the same network namespace. */
 function mergeInterfaces(interfaces: readonly Interface[]): LocalContainer[] {
   // Link indexes increase, so a later interface does not rename the container.
-  const indexOf = ({ host }: Interface): number => host?.link.index ?? Number.MAX_SAFE_INTEGER;
+  const indexOf = ({ host }: Interface): number => host?.index ?? Number.MAX_SAFE_INTEGER;
   const sorted = interfaces.toSorted((a, b) => indexOf(a) - indexOf(b) || compareText(a.id, b.id));
   const namespaces = new Map<string, number | string>();
-  const groups = Map.groupBy(sorted, ({ id, host }) => namespaces.getOrInsert(id, host?.netnsId ?? id));
+  const groups = Map.groupBy(sorted, ({ id, host }) => namespaces.getOrInsert(id, host?.peerNetnsId ?? id));
   return [...groups.values()].flatMap((group) =>
     group.slice(0, 1).map(({ id, runtime }) => ({
       id: id.replace(/[^\w.-]/g, "_").slice(0, MAX_ID_LENGTH),
       runtime,
       addresses: group.flatMap(({ addresses }) => addresses).sort(),
-      links: new Map(
-        group.flatMap(({ addresses, host }) => (host ? addresses.map((each) => [each, host.link.name]) : [])),
-      ),
+      links: new Map(group.flatMap(({ addresses, host }) => (host ? addresses.map((each) => [each, host.name]) : []))),
       local: group.flatMap(({ local = [] }) => local).sort((a, b) => compareText(a.address, b.address)),
     })),
   );

@@ -13,8 +13,7 @@ import { queryMesosJson } from "../../inventory/adapters/mesos/query.ts";
 import { watchDirectory } from "../../inventory/adapters/watch-directory.ts";
 import { LeaseReporter, type LocalContainer } from "../../inventory/local/leases.ts";
 import type { AttachedAddress } from "../../inventory/local/task-links.ts";
-import { listPeerNetnsIds } from "../../kernel/links/netns.ts";
-import { memoUntilChange } from "../../lib/collections/memo.ts";
+import { currentLinks } from "../../kernel/listings.ts";
 import { tryOr } from "../../lib/error.ts";
 import { sleep } from "../../lib/scheduling/poll.ts";
 import { CONTAINER_ENGINE } from "../../overlay/agent/inputs.ts";
@@ -27,7 +26,7 @@ export function startAttachments(context: FeatureContext, source: ClusterSource)
   const { config, kernel, files, clock, random, log, state } = context;
   const { facts, taskLinks } = source;
   const readiness = createViewReadiness(source);
-  const listLinks = memoUntilChange(kernel, () => kernel.enter(listPeerNetnsIds));
+  const listLinks = () => currentLinks(kernel);
   const containers = new LocalContainers({
     files,
     log,
@@ -53,7 +52,7 @@ export function startAttachments(context: FeatureContext, source: ClusterSource)
     return containers.list(names, listRanges(overlays));
   };
   const followContainers = (current: readonly LocalContainer[]): void =>
-    taskLinks.update(indexAddresses(current, facts), (name) => listLinks().some(({ link }) => link.name === name));
+    taskLinks.update(indexAddresses(current, facts), (name) => listLinks().some((link) => link.name === name));
   // Docker reuses an address at once, whereas the CNI plugin takes addresses in turn.
   const cancelDelay = CONTAINER_ENGINE.read(state)?.delayJoins(async () => {
     if (taskLinks.isEmpty) return;

@@ -22,10 +22,10 @@ import type { RecordedPort } from "../../cnm-driver/record.ts";
 import { Repairer } from "../../cnm-driver/repair.ts";
 import { openPluginSocket, type PluginSocket } from "../../cnm-driver/socket.ts";
 import type { Kernel, LinkLookup } from "../../kernel/kernel.ts";
+import { currentLinks } from "../../kernel/listings.ts";
 import { equalIp } from "../../lib/address.ts";
 import { createDockerDetector } from "../../lib/clients/docker-presence.ts";
 import { type Cancel, type Clock, systemClock } from "../../lib/clock.ts";
-import { memoUntilChange } from "../../lib/collections/memo.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Controller, startController } from "../../lib/scheduling/controller.ts";
@@ -146,7 +146,6 @@ export class DockerService implements RunningFeature, ContainerEngine {
       forgetNeighbors({ kernel, log, store: driver.store }, overlay, addresses);
     const repairer = new Repairer({ kernel, files, log, driver });
     const containerMtus = new ContainerMtus(kernel, log);
-    const listLinks = memoUntilChange(kernel, () => kernel.links());
     const reconciler = new Reconciler(parts.engine, driver, log, parts.gatewayNetwork);
     this.#reconciler = reconciler;
     const isInstalled = createDockerDetector(config.docker_socket);
@@ -168,7 +167,7 @@ export class DockerService implements RunningFeature, ContainerEngine {
         // The overlays may change during a write, so each call uses the current list.
         for (const { overlay } of bound) await driver.network.rebind(overlay, driver.overlays.current() ?? overlays);
         repairer.pass(driver.overlays.current() ?? overlays);
-        if (driver.store.endpoints().length > 0) containerMtus.adjust(listLinks());
+        if (driver.store.endpoints().length > 0) containerMtus.adjust(currentLinks(kernel));
         return undefined;
       }),
       startReconciler(clock, retries, "networks", "reconcile networks with Docker", () => {
@@ -188,6 +187,8 @@ export class DockerService implements RunningFeature, ContainerEngine {
     parts.onNetworkCreated = () => {
       // The other nodes must learn that a network is local before they learn of its first container.
       notifyStateChanged?.();
+      // The first pass over a network rewrites the rules of all its endpoints, so it should precede them.
+      this.#controllers[0].requestUrgently();
       void userNetworks.refresh().then(notifyStateChanged);
     };
     this.state = {

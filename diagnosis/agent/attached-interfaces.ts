@@ -2,6 +2,7 @@ import { listActiveNetns } from "../../agent/host/process.ts";
 import { parseAttachmentAlias } from "../../cni/container-link.ts";
 import { findEndpointId } from "../../cnm-driver/endpoint-link.ts";
 import type { Kernel, Link } from "../../kernel/kernel.ts";
+import { currentLinks } from "../../kernel/listings.ts";
 import { readPeerInterfaces } from "../../kernel/netns/peers.ts";
 import { formatIp, formatPrefix } from "../../lib/address.ts";
 import { memoUntilChange } from "../../lib/collections/memo.ts";
@@ -27,7 +28,7 @@ export class AttachedInterfaces {
   constructor(kernel: Kernel) {
     this.#kernel = kernel;
     this.#scan = memoUntilChange(kernel, (excluded: readonly string[]) => ({
-      ports: listPorts(kernel.links(), excluded),
+      ports: listPorts(currentLinks(kernel), excluded),
       reads: 0,
     }));
   }

@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import { netnsIdentity } from "../../agent/host/process.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { currentLinks } from "../../kernel/listings.ts";
 import { equalIp } from "../../lib/address.ts";
 import { memoLast, memoUntilChange } from "../../lib/collections/memo.ts";
 import type { Endpoint } from "../endpoint.ts";
@@ -26,7 +27,7 @@ export class HostZonePlanner {
     this.#usesDropIn = usesDropIn;
     this.#listRunningLinks = memoUntilChange(
       kernel,
-      () => new Set(kernel.links().flatMap(({ index, up, running }) => (up && running ? index : []))),
+      () => new Set(currentLinks(kernel).flatMap(({ index, up, running }) => (up && running ? index : []))),
     );
   }
 

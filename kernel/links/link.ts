@@ -43,6 +43,7 @@ const IPV4_DEVCONF_ARP_NOTIFY = 22;
 const AF_INET = 2;
 const IFLA_NET_NS_FD = 28;
 const IFLA_EXT_MASK = 29;
+const IFLA_LINK_NETNSID = 37;
 const IFLA_TARGET_NETNSID = 46;
 const IFLA_INFO_KIND = 1;
 const IFLA_INFO_DATA = 2;
@@ -232,6 +233,7 @@ const LINK_ATTRIBUTES = [
   IFLA_OPERSTATE,
   IFLA_LINKINFO,
   IFLA_IFALIAS,
+  IFLA_LINK_NETNSID,
 ];
 const INFO_ATTRIBUTES = [IFLA_INFO_KIND, IFLA_INFO_DATA, IFLA_INFO_SLAVE_KIND, IFLA_INFO_SLAVE_DATA];
 const BRIDGE_ATTRIBUTES = [IFLA_BR_VLAN_FILTERING, IFLA_BR_MULTI_BOOLOPT, ...NF_CALL_ATTRIBUTES];
@@ -244,6 +246,7 @@ export function decodeLink({ payload }: Message): Link {
   const kind = optionalString(info.get(IFLA_INFO_KIND));
   const flags = readU32(payload, 8);
   const operState = optionalNumber(attributes.get(IFLA_OPERSTATE), readU8) ?? IF_OPER_UNKNOWN;
+  const peerNetnsId = optionalNumber(attributes.get(IFLA_LINK_NETNSID), readU32);
   return {
     index: readU32(payload, 4),
     name: optionalString(attributes.get(IFLA_IFNAME)) ?? "",
@@ -257,6 +260,7 @@ export function decodeLink({ payload }: Message): Link {
     alias: optionalString(attributes.get(IFLA_IFALIAS)),
     master: optionalNumber(attributes.get(IFLA_MASTER), readU32),
     peer: optionalNumber(attributes.get(IFLA_LINK), readU32),
+    ...(peerNetnsId !== undefined && { peerNetnsId }),
     vxlan: kind === "vxlan" ? decodeVxlan(readNested(info, IFLA_INFO_DATA)) : undefined,
     bridge:
       kind === "bridge" ? decodeBridge(readNested(info, IFLA_INFO_DATA, BRIDGE_ATTRIBUTES), operState) : undefined,

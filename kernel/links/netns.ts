@@ -1,12 +1,10 @@
 import { hasErrno } from "../../lib/error.ts";
-import type { Link, Mac, Netns } from "../kernel.ts";
+import type { Mac, Netns } from "../kernel.ts";
 import { MessageWriter, readAttributes, readU32 } from "../netlink/attribute.ts";
 import { type Message, NETLINK_ROUTE, Netlink, NLM_F_REQUEST } from "../netlink/netlink.ts";
-import { decodeLink, encodeLinkDump, encodeLinkGet, type OpenNetns } from "./link.ts";
+import { decodeLink, encodeLinkGet, type OpenNetns } from "./link.ts";
 
-/** Constants from linux/if_link.h, linux/rtnetlink.h and linux/net_namespace.h. */
-const IFLA_LINK_NETNSID = 37;
-const LINK_HEADER = 16;
+/** Constants from linux/rtnetlink.h and linux/net_namespace.h. */
 const RTM_GETNSID = 90;
 const NETNSA_NSID = 1;
 const NETNSA_FD = 3;
@@ -20,10 +18,7 @@ const HEADER = 4;
 export function isPeerInNetns(index: number, netns: Netns): boolean {
   using socket = Netlink.open(NETLINK_ROUTE);
   const tried = () => "find the namespace of a link's peer";
-  const peerNsid = socket.get(
-    { message: encodeLinkGet(index), tried },
-    createU32Decoder(LINK_HEADER, IFLA_LINK_NETNSID),
-  );
+  const peerNsid = socket.get({ message: encodeLinkGet(index), tried }, decodeLink).peerNetnsId;
   return peerNsid !== undefined && peerNsid === readNetnsId(netns);
 }
 
@@ -36,26 +31,13 @@ export function readNetnsId(netns: Netns): number | undefined {
   return socket.get({ message: request.finish(), tried }, createU32Decoder(HEADER, NETNSA_NSID));
 }
 
-/** Lists all links of the current namespace. `netnsId` is set if the link's peer is in another namespace. */
-export function listPeerNetnsIds(): { readonly link: Link; readonly netnsId: number | undefined }[] {
-  using socket = Netlink.open(NETLINK_ROUTE);
-  const decodeId = createU32Decoder(LINK_HEADER, IFLA_LINK_NETNSID);
-  return socket.dump({ message: encodeLinkDump(), tried: () => "list links" }, (message) => ({
-    link: decodeLink(message),
-    netnsId: decodeId(message),
-  }));
-}
-
 /** Returns the MAC address of a veth's peer in any namespace, or undefined if the pair is gone. */
 export function readPeerMac(index: number): Mac | undefined {
   using socket = Netlink.open(NETLINK_ROUTE);
   const tried = () => "read the MAC address of a link's peer";
   try {
-    const { peer, nsid } = socket.get({ message: encodeLinkGet(index), tried }, (message) => ({
-      peer: decodeLink(message).peer ?? index,
-      nsid: createU32Decoder(LINK_HEADER, IFLA_LINK_NETNSID)(message),
-    }));
-    return socket.get({ message: encodeLinkGet(peer, nsid), tried }, decodeLink).mac;
+    const { peer = index, peerNetnsId } = socket.get({ message: encodeLinkGet(index), tried }, decodeLink);
+    return socket.get({ message: encodeLinkGet(peer, peerNetnsId), tried }, decodeLink).mac;
   } catch (error) {
     // EINVAL means that the peer's namespace is being deleted.
     if (hasErrno(error, "ENODEV") || hasErrno(error, "EINVAL")) return undefined;

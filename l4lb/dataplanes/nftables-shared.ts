@@ -1,9 +1,9 @@
 import type { Kernel, Link } from "../../kernel/kernel.ts";
+import { currentLinks } from "../../kernel/listings.ts";
 import { linkStatesKey, listRoutedLinks } from "../../kernel/object-keys.ts";
 import { readRouteVersion } from "../../kernel/routing/route-version.ts";
 import { contains, type Ip, type Prefix } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { memoUntilChange } from "../../lib/collections/memo.ts";
 import { VIP_DEVICE } from "../../lib/dcos/names.ts";
 import { runSteps, type Steps } from "../../lib/scheduling/steps.ts";
 import type { IsExclusive } from "../dataplane.ts";
@@ -34,7 +34,7 @@ export class SharedAddresses {
     private readonly clock: Pick<Clock, "monotonic">,
     private readonly isExclusive: IsExclusive,
   ) {
-    this.#readLinks = memoUntilChange(kernel, () => kernel.links());
+    this.#readLinks = () => currentLinks(kernel);
   }
 
   /** Returns true if the address must not have a route to the device. */

@@ -3,6 +3,7 @@ import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { findProjectBroadcast } from "../../../cluster/networks/ranges.ts";
 import { findOverlayContaining } from "../../../cluster/networks/subnet.ts";
 import { isAgentPort } from "../../../firewall/agent-ports.ts";
+import { currentLinks } from "../../../kernel/listings.ts";
 import type { DroppedPath, DropWatch } from "../../../kernel/trace/drop-watch.ts";
 import { contains, equalIp, parseIp, sameIp } from "../../../lib/address.ts";
 import { memoLast, memoUntilChange } from "../../../lib/collections/memo.ts";
@@ -33,7 +34,9 @@ export class ContainerDrops {
   constructor(context: FeatureContext) {
     this.#context = context;
     this.#hasContainers = memoUntilChange(context.kernel, () =>
-      context.kernel.links().some((link) => link.kind === "veth" && link.master !== undefined && !isAgentPort(link)),
+      currentLinks(context.kernel).some(
+        (link) => link.kind === "veth" && link.master !== undefined && !isAgentPort(link),
+      ),
     );
   }
 

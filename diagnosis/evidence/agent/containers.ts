@@ -1,6 +1,6 @@
 import { readdirSync, readlinkSync } from "node:fs";
 import type { Kernel, Link, Netns } from "../../../kernel/kernel.ts";
-import { listPeerNetnsIds, readNetnsId } from "../../../kernel/links/netns.ts";
+import { readNetnsId } from "../../../kernel/links/netns.ts";
 import { listNetnsPaths, tryOpenNetns } from "../../../kernel/netns/list.ts";
 import { contains, formatIp, type Prefix, parseIp } from "../../../lib/address.ts";
 import { tryOr } from "../../../lib/error.ts";
@@ -30,8 +30,9 @@ export function* listAttachedContainers(
   const hostAddresses = kernel.addresses();
   const isDetached = ({ kind, name }: Link) =>
     kind === "veth" && !hostAddresses.some(({ dev, scope }) => dev === name && scope === "global");
-  const ports = kernel.enter(listPeerNetnsIds).filter(({ link }) => link.master !== undefined || isDetached(link));
-  const bridges = kernel.links().flatMap(({ kind, name }) => (kind === "bridge" ? name : []));
+  const links = kernel.links();
+  const ports = links.filter((link) => link.master !== undefined || isDetached(link));
+  const bridges = links.flatMap(({ kind, name }) => (kind === "bridge" ? name : []));
   const subnets = hostAddresses.flatMap(({ dev, address }) => (bridges.includes(dev) ? address : []));
   if (ports.length === 0 && named.length === 0) return [];
   const containers: AttachedContainer[] = [];
@@ -45,7 +46,7 @@ export function* listAttachedContainers(
     if (seen.has(netns.id)) continue;
     seen.add(netns.id);
     const nsid = kernel.enter(() => readNetnsId(netns));
-    const own = ports.filter(({ netnsId }) => netnsId !== undefined && netnsId === nsid).map(({ link }) => link);
+    const own = ports.filter(({ peerNetnsId }) => peerNetnsId !== undefined && peerNetnsId === nsid);
     const name = named.find((each) => each.netns === path)?.name;
     if (own.length === 0 && name === undefined) continue;
     const addresses = listAddresses(kernel, netns);

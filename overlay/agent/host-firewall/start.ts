@@ -14,6 +14,7 @@ import { openIptables } from "../../../firewall/host/iptables.ts";
 import { type AllowedTraffic, openLinksOnly } from "../../../firewall/host/opening.ts";
 import { replaceWithWildcards } from "../../../firewall/host/wildcards.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
+import { currentAddresses, currentLinks } from "../../../kernel/listings.ts";
 import { formatIp } from "../../../lib/address.ts";
 import { openDBus } from "../../../lib/clients/dbus.ts";
 import { type Clock, systemClock } from "../../../lib/clock.ts";
@@ -192,9 +193,9 @@ function buildOpening(
 ): Omit<AllowedTraffic, keyof HostServices> {
   const docker = config.docker === "on" ? networks.map(({ name }) => bridgeName("d", name)) : [];
   const cni = networks.flatMap(({ bridge, isDockerOnly }) => (isDockerOnly ? [] : bridge));
-  const existing = kernel.links().map(({ name }) => name);
+  const existing = currentLinks(kernel).map(({ name }) => name);
   const bridges = replaceWithWildcards([...new Set([...cni, ...docker, ...otherBridges])].sort(), existing);
-  const underlayAddresses = kernel.addresses().filter(({ address }) => addresses.includes(formatIp(address.ip)));
+  const underlayAddresses = currentAddresses(kernel).filter(({ address }) => addresses.includes(formatIp(address.ip)));
   const isStaticCluster = config.cluster_secret_file === "";
   const peerPorts = [...(isStaticCluster ? [] : [config.gossip_port]), ...featurePorts];
   const tunnels = listTunnelDevices(cluster.vni, wireguardPort !== undefined);
@@ -222,7 +223,7 @@ class BridgesInUse {
   }
 
   scan(): readonly string[] {
-    const links = this.#kernel.links();
+    const links = currentLinks(this.#kernel);
     const masters = new Set(
       links.flatMap(({ alias, master }) => (alias?.startsWith("dcos-net ") ? master : undefined)),
     );

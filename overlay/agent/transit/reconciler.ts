@@ -5,8 +5,9 @@ import type { ClusterSource } from "../../../cluster/source.ts";
 import { TransitFilter, UNRECORDED } from "../../../firewall/forwarding/transit-filter.ts";
 import type { HostService } from "../../../firewall/host/opening.ts";
 import { mayHaveEnabledForwarding } from "../../../history/previous-release/forwarding.ts";
+import { currentLinks } from "../../../kernel/listings.ts";
 import { FAMILIES, type Family } from "../../../lib/address.ts";
-import { memoUntilChange, sameItems } from "../../../lib/collections/memo.ts";
+import { sameItems } from "../../../lib/collections/memo.ts";
 import { profileOf } from "../../../lib/dcos/profile.ts";
 import { tryOr } from "../../../lib/error.ts";
 import { startTimer } from "../../../lib/scheduling/controller.ts";
@@ -51,7 +52,6 @@ export class TransitReconciler implements RunningFeature {
     );
     const note = (change: string): void => log.info("forwarding changed", { change });
     const { isRouter } = profileOf(config);
-    const listLinks = memoUntilChange(kernel, () => kernel.links());
     const open = (family: Family) =>
       new TransitFilter({
         kernel,
@@ -61,7 +61,7 @@ export class TransitReconciler implements RunningFeature {
         note,
         isRouter,
         listBackends: () => this.#backends,
-        listLinks,
+        listLinks: () => currentLinks(kernel),
       });
     this.#filters = { 4: open(4), 6: open(6) };
     this.#sysctlFiles = new DirectoryChanges(dependencies, "/etc/sysctl.d");

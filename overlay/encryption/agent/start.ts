@@ -10,6 +10,7 @@ import {
 import { anonymousRecord } from "../../../cluster/definition/record.ts";
 import { readSavedEncryption, saveEncryption } from "../../../cluster/encryption/saved-mode.ts";
 import { createHostAddressLister } from "../../../cluster/membership/own-address.ts";
+import { currentAddresses } from "../../../kernel/listings.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { memoUntilChange } from "../../../lib/collections/memo.ts";
 import { messageOf } from "../../../lib/error.ts";
@@ -134,7 +135,7 @@ export class RunningEncryption implements RunningFeature {
       this.#controller = new EncryptionController(this.#context, {
         setting: () => this.#setting(),
         report: () => this.#readReport(),
-        hostAddresses: memoUntilChange(kernel, () => listHostAddresses(kernel.addresses())),
+        hostAddresses: memoUntilChange(kernel, () => listHostAddresses(currentAddresses(kernel))),
       });
       return this.#controller;
     });

@@ -5,7 +5,7 @@ import { listRanges } from "../../../cluster/networks/ranges.ts";
 import { bridgeName } from "../../../cluster/networks/subnet.ts";
 import { parseVipSettings, vipRanges } from "../../../cluster/networks/vip-pools.ts";
 import type { Link, Netns } from "../../../kernel/kernel.ts";
-import { listPeerNetnsIds, readNetnsId } from "../../../kernel/links/netns.ts";
+import { readNetnsId } from "../../../kernel/links/netns.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { truncateList } from "../../../lib/log.ts";
@@ -61,13 +61,13 @@ export class ContainerRouter {
     const byBridge = new Map(
       overlays.flatMap((overlay) => (["m", "d"] as const).map((kind) => [bridgeName(kind, overlay.name), overlay])),
     );
-    const links = kernel.enter(listPeerNetnsIds);
-    const names = new Map<number | undefined, string>(links.map(({ link }) => [link.index, link.name]));
+    const links = kernel.links();
+    const names = new Map<number | undefined, string>(links.map((link) => [link.index, link.name]));
     const overlayOf = ({ master }: Link) => byBridge.get(names.get(master) ?? "");
     const global = kernel.addresses().filter(({ scope }) => scope === "global");
     const addresses = Map.groupBy(global, ({ dev }): string | undefined => dev);
     // A runtime brings its end up after it has added the addresses.
-    const ports = links.filter(({ link }) => link.kind === "veth" && link.master !== undefined && link.running);
+    const ports = links.filter((link) => link.kind === "veth" && link.master !== undefined && link.running);
     const describe = (link: Link, _at: number, siblings: readonly Link[]): Ports[number] => {
       const overlay = overlayOf(link);
       // An isolated network reaches its own private virtual IPs, and all those that an open network reaches.
@@ -82,16 +82,10 @@ export class ContainerRouter {
       };
     };
     const containers = new Map<number, Ports>();
-    for (const [id, group] of Map.groupBy(ports, ({ netnsId }) => netnsId)) {
-      const isBound = group.flatMap(({ link }) => overlayOf(link) ?? []).some((overlay) => bound.has(overlay));
+    for (const [id, group] of Map.groupBy(ports, ({ peerNetnsId }) => peerNetnsId)) {
+      const isBound = group.flatMap((link) => overlayOf(link) ?? []).some((overlay) => bound.has(overlay));
       if (id === undefined || group.length < 2 || !isBound) continue;
-      containers.set(
-        id,
-        group
-          .map(({ link }) => link)
-          .sort((a, b) => a.index - b.index)
-          .map(describe),
-      );
+      containers.set(id, group.toSorted((a, b) => a.index - b.index).map(describe));
     }
     return containers;
   }

@@ -5,6 +5,7 @@ import { isInDcosMode } from "../../../cluster/membership/protocol.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import type { Link, LinkAddress } from "../../../kernel/kernel.ts";
+import { currentAddresses, currentLinks } from "../../../kernel/listings.ts";
 import { ManagedTable } from "../../../kernel/packet-path/drift/managed-table.ts";
 import { contains } from "../../../lib/address.ts";
 import { hasNoChanges } from "../../../lib/collections/delta.ts";
@@ -62,7 +63,10 @@ export class RunningMulticast implements RunningFeature {
     };
     this.#tables.receiver.reclaim(log);
     this.#findListeners = createListenerFinder(kernel, source);
-    this.#readHost = memoUntilChange(kernel, () => ({ links: kernel.links(), addresses: kernel.addresses() }));
+    this.#readHost = memoUntilChange(kernel, () => ({
+      links: currentLinks(kernel),
+      addresses: currentAddresses(kernel),
+    }));
   }
 
   overlayApplied(overlay: AppliedOverlay): void {

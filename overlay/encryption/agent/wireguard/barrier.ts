@@ -1,5 +1,6 @@
 import type { Cluster, ClusterNode } from "../../../../cluster/networks/cluster.ts";
 import type { Kernel, Link } from "../../../../kernel/kernel.ts";
+import { currentAddresses, currentLinks } from "../../../../kernel/listings.ts";
 import { ManagedTable } from "../../../../kernel/packet-path/drift/managed-table.ts";
 import { TC_PRIORITIES } from "../../../../kernel/packet-path/identifiers.ts";
 import { findFilteredLinks, setRangeFilter } from "../../../../kernel/range-filter/range-filter.ts";
@@ -92,5 +93,5 @@ export function listUplinkFilters(kernel: Kernel): { readonly what: string; read
 
 function findUplinks(kernel: Kernel, self: ClusterNode): Link[] {
   const own = listUnderlayAddresses(self).map(({ ip }) => ip);
-  return listUplinks(own, { links: kernel.links(), addresses: kernel.addresses() });
+  return listUplinks(own, { links: currentLinks(kernel), addresses: currentAddresses(kernel) });
 }

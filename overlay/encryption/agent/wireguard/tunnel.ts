@@ -6,10 +6,11 @@ import { type Cluster, type ClusterNode, vtepName } from "../../../../cluster/ne
 import type { ClusterSource, KnownCluster } from "../../../../cluster/source.ts";
 import type { Kernel } from "../../../../kernel/kernel.ts";
 import type { Wireguard } from "../../../../kernel/links/wireguard.ts";
+import { currentAddresses } from "../../../../kernel/listings.ts";
 import { pinMasqueradedFlows } from "../../../../kernel/packet-path/conntrack/masquerade.ts";
 import { contains, type Ip, type Prefix } from "../../../../lib/address.ts";
 import type { Cancel } from "../../../../lib/clock.ts";
-import { memoLast, memoUntilChange } from "../../../../lib/collections/memo.ts";
+import { memoLast } from "../../../../lib/collections/memo.ts";
 import { messageOf, NetError } from "../../../../lib/error.ts";
 import type { Log } from "../../../../lib/log.ts";
 import { type Controller, startController, startTimer } from "../../../../lib/scheduling/controller.ts";
@@ -90,7 +91,7 @@ export class EncryptedTunnel implements RunningFeature {
     this.#configurator = new DeviceConfigurator(this.#device, log);
     this.#barrier = new PlaintextBarrier(kernel, log);
     this.#probes = new TunnelProbes(kernel);
-    this.#listAddresses = memoUntilChange(kernel, () => kernel.addresses());
+    this.#listAddresses = () => currentAddresses(kernel);
     this.#input = options.input();
     this.#paths = new PeerPaths(this.#mode);
     this.#linkIndex = kernel.link(WIREGUARD_DEVICE)?.index;

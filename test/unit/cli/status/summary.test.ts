@@ -5,6 +5,8 @@ import type { Finding } from "../../../../agent/health/finding.ts";
 import type { AgentStatus } from "../../../../agent/status/status-file.ts";
 import { FEATURES } from "../../../../cli/features.ts";
 import { summarizeNode } from "../../../../cli/status/summary.ts";
+import { listRoutes } from "../../../../cli/status/totals.ts";
+import type { L7View } from "../../../../web/api/shape-l7.ts";
 import { useSampleWorkloads } from "../../../support/agent/sample-workloads.ts";
 import { HANG_MS } from "../../../support/wait.ts";
 
@@ -27,6 +29,27 @@ describe("the summary of status", () => {
       // This agent runs no web UI.
       "published   1 virtual IP; the list of hostnames is incomplete",
     ]);
+  });
+
+  it("names each unavailable route with its reason, and omits it from the published routes", () => {
+    const row = (text: string, fields: object) => ({
+      name: "app",
+      isServed: true,
+      routes: [{ text, link: "/" }],
+      ...fields,
+    });
+    const rows = [
+      row("shop.example", { condition: "failing", state: "no backend" }),
+      row("blog.example", { condition: "healthy", certificate: { condition: "failing", state: "expired" } }),
+      row("wiki.example", { condition: "healthy" }),
+    ];
+    expect(listRoutes({ rows, total: 3, coverage: { isPending: false, gaps: [] } } as unknown as L7View)).to.deep.equal(
+      {
+        routes: ["wiki.example"],
+        failingRoutes: ["shop.example (no backend)", "blog.example (certificate: expired)"],
+        hasAllRoutes: true,
+      },
+    );
   });
 
   it("reports unknown totals without the API", async () => {

@@ -14,7 +14,7 @@ const cluster = (...names: readonly string[]) => {
 describe("static cluster facts", () => {
   it("convert back to the original cluster", () => {
     const [view, wanted] = [new FactView(), cluster("n1", "n2", "n3")];
-    view.apply(diffStaticFacts([], buildStaticFacts(wanted, "", 7)));
+    view.apply(diffStaticFacts(undefined, wanted, "", 7));
     const derived = clusterFromFacts(view.snapshot(), "n2", undefined);
     expect(derived).to.deep.equal({ ...wanted, isAllocatedInOrder: true });
   });
@@ -27,14 +27,22 @@ describe("static cluster facts", () => {
   it("follow the nodes file without changing this node's own node fact", () => {
     const view = new FactView();
     view.apply([{ type: "put", fact: nodeFact("n1") }]);
-    const [first, second] = [cluster("n1", "n2", "n3"), cluster("n1", "n3", "n4")].map((each) => {
-      return buildStaticFacts(each, "n1", 7);
-    });
-    view.apply(diffStaticFacts([], first ?? []));
+    const [first, second] = [cluster("n1", "n2", "n3"), cluster("n1", "n3", "n4")];
+    view.apply(diffStaticFacts(undefined, first, "n1", 7));
     expect([...view.snapshot().nodes.keys()].sort()).to.deep.equal(["n1", "n2", "n3"]);
-    view.apply(diffStaticFacts(first ?? [], second ?? []));
+    view.apply(diffStaticFacts(first, second, "n1", 7));
     expect([...view.snapshot().nodes.keys()].sort()).to.deep.equal(["n1", "n3", "n4"]);
     expect([...view.snapshot().assignments.keys()].sort()).to.deep.equal(["n1", "n3", "n4"]);
     expect(view.snapshot().nodes.get("n1")?.fact).to.deep.equal(nodeFact("n1"));
+  });
+
+  it("change only for the new node, and for all nodes after a change of the settings", () => {
+    const [before, after] = [cluster("n1", "n2"), cluster("n1", "n2", "n3")];
+    const listOwners = (next: typeof before) =>
+      diffStaticFacts(before, next, "n1", 7).map(
+        (change) => change.type === "put" && `${change.fact.kind} ${change.fact.owner}`,
+      );
+    expect(listOwners(after)).to.deep.equal(["node n3", "assignment n3"]);
+    expect(listOwners({ ...before, vni: 7 })).to.deep.equal(["assignment n1", "assignment n2"]);
   });
 });

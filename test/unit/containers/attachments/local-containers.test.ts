@@ -34,7 +34,7 @@ function start() {
     watches.get(path)?.();
     const alias = attachmentAlias({ network, containerId: id, ifname: "eth0" });
     if (netnsId !== undefined)
-      links.push({ link: { index: links.length, name: `veth${links.length}`, alias }, netnsId });
+      links.push({ index: links.length, name: `veth${links.length}`, alias, peerNetnsId: netnsId });
   };
   const list = () => containers.list(["dcos", "back"], [parsePrefix("9.0.0.0/8"), parsePrefix("10.255.0.0/16")]);
   const loseLease = (network: string, address: string): void => {
@@ -61,7 +61,7 @@ describe("the containers of a node", () => {
     expect(list()).to.have.length(1);
     lease("back", "cnitool-1", "10.255.0.2", 1);
     endpoints.push({ endpointId: ENDPOINT, addresses: ["9.0.1.130"] });
-    links.push({ link: { index: links.length, name: hostVethName(ENDPOINT), alias: undefined }, netnsId: 2 });
+    links.push({ index: links.length, name: hostVethName(ENDPOINT), alias: undefined, peerNetnsId: 2 });
     lease("dcos", "cnitool-2", "9.0.1.3", 2);
     expect(list().map(({ links, ...rest }) => rest)).to.deep.equal([
       { id: "web", runtime: "cni", addresses: ["10.255.0.2", "9.0.1.2"], local: [] },
