@@ -24,6 +24,8 @@ const BRIDGES_PER_QUIET_PASS = 8;
 export interface RepairDependencies extends Pick<Services, "files" | "log"> {
   readonly kernel: Kernel;
   readonly driver: DockerDriver;
+  /** Called after an endpoint's lost firewall entries were restored. */
+  readonly onRestored?: (() => void) | undefined;
 }
 
 /** Kernel state that one pass reads once for all endpoints. */
@@ -153,6 +155,7 @@ export class Repairer {
     const current = driver.network.rebindPorts(network, endpoint);
     if (current !== endpoint) tables.clear();
     const firewallRepaired = this.#repairFirewall(buildFirewallSpec(network, current, overlay), tables);
+    if (firewallRepaired) this.#dependencies.onRestored?.();
     if (linkRepaired || firewallRepaired)
       log.warn("Docker endpoint repaired", { endpoint: endpoint.id.slice(0, 12), bridge });
   }

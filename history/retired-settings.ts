@@ -35,6 +35,11 @@ export const RETIRED_SETTINGS: RetiredSettings = {
     harmless: ["on"],
     behavior: "containers on internal networks reach cluster names, and their own and shared virtual IPs",
   },
+  flow_cache_qdisc: {
+    harmless: ["on"],
+    behavior: "the flow cache also runs on Linux 5.15 to 6.5",
+    replacement: "set flow_cache to off",
+  },
   health_scope: {
     harmless: ["network"],
     behavior: "a failing application does not make its node unhealthy",
@@ -108,6 +113,11 @@ export const RETIRED_SETTINGS: RetiredSettings = {
     behavior: "containers on overlays resolve container and cluster names",
     replacement: "give a container --dns for other servers, or set mesos_task_dns to off",
   },
+  shortcut: {
+    harmless: ["on"],
+    behavior: "the flow cache forwards the traffic within a network once nftables has accepted it",
+    replacement: "set flow_cache to off",
+  },
   tunnel_masquerade: {
     harmless: ["off"],
     behavior: "containers keep their address when they connect to another node through the tunnel",
@@ -121,8 +131,5 @@ export const RETIRED_SETTINGS: RetiredSettings = {
 
 /** Returns true for an entry of `join_defaults` that a preset used to write, and that is now a default. */
 export function isObsoleteDefault(entry: string): boolean {
-  return (
-    ["shortcut=on", "l7_application_port=0"].includes(entry) ||
-    Object.hasOwn(RETIRED_SETTINGS, entry.replace(/=.*/, ""))
-  );
+  return entry === "l7_application_port=0" || Object.hasOwn(RETIRED_SETTINGS, entry.replace(/=.*/, ""));
 }

@@ -1,15 +1,25 @@
 import type { AppliedOverlay } from "../cluster/networks/applied.ts";
-import { type Cluster, vtepName } from "../cluster/networks/cluster.ts";
+import type { Cluster } from "../cluster/networks/cluster.ts";
 import { findProjectBroadcast, listRanges } from "../cluster/networks/ranges.ts";
 import { bridgeName } from "../cluster/networks/subnet.ts";
 import { HOOKS } from "../kernel/packet-path/hooks.ts";
+import { MARKS } from "../kernel/packet-path/identifiers.ts";
 import { SOURCE_PORT } from "../kernel/packet-path/rules/agent-fields.ts";
-import { isAtLeast, isLinkPair, translate, translateSourcePort } from "../kernel/packet-path/rules/agent-statements.ts";
+import {
+  hasDirection,
+  isAtLeast,
+  isLinkPair,
+  lacksStatus,
+  setMark,
+  translate,
+  translateSourcePort,
+} from "../kernel/packet-path/rules/agent-statements.ts";
 import { buildChain } from "../kernel/packet-path/rules/commands.ts";
 import { DESTINATION, OUTPUT_LINK, PROTOCOL, SOURCE } from "../kernel/packet-path/rules/fields.ts";
 import {
   accept,
   goto,
+  hasState,
   hasStatus,
   is,
   isAnyOf,
@@ -30,7 +40,7 @@ export const EGRESS_TABLE = "dcos_egress";
 const TABLE: Table = { family: "inet", name: EGRESS_TABLE };
 
 export interface EgressOptions {
-  readonly hasShortcut: boolean;
+  readonly hasFlowCache: boolean;
 }
 
 type EgressInput = Pick<AppliedOverlay, "cluster" | "node" | "routes" | "claimed">;
@@ -47,7 +57,7 @@ type EgressInput = Pick<AppliedOverlay, "cluster" | "node" | "routes" | "claimed
  */
 export function buildEgressCommands(
   { cluster, node, claimed, routes }: EgressInput,
-  { hasShortcut }: EgressOptions,
+  { hasFlowCache }: EgressOptions,
 ): Command[] {
   const ranges = listRanges(cluster.overlays).filter((range) => !claimed.some((prefix) => covers(prefix, range)));
   const self = cluster.nodes.find(({ name }) => name === node);
@@ -72,12 +82,12 @@ export function buildEgressCommands(
   // The canary checks the containers' masquerading with a connection to another node.
   const canary = tunneled.length > 0 && self !== undefined ? placeCanary(cluster, self)?.v4 : undefined;
   if (canary !== undefined) tunneled.unshift([is(SOURCE[4], canary), accept]);
-  const ports = hasShortcut ? buildPortRules(cluster) : undefined;
+  const ports = hasFlowCache ? buildPortRules(cluster) : undefined;
   if (rules.length + tunneled.length === 0 && ports === undefined) return [];
   const toTunnel = listTunnelDevices(cluster.vni).map((name) => [is(OUTPUT_LINK, name), goto("tunnel")]);
   return [
     ...buildChain(TABLE, "tunnel", tunneled),
-    ...(ports?.chain ?? []),
+    ...(ports === undefined ? [] : [...ports.chain, ...buildRequestChains(cluster)]),
     ...buildChain(TABLE, "postrouting", [...(ports?.entry ?? []), ...toTunnel, ...rules], HOOKS.egress.postrouting),
   ];
 }
@@ -87,7 +97,7 @@ function buildPortRules({ overlays, vni }: Cluster): { chain: Command[]; entry: 
   if (overlays.length === 0) return undefined;
   const { first, last } = TRANSLATED_PORTS;
   const pairs = overlays.flatMap(({ name }) => {
-    const links = [bridgeName("m", name), bridgeName("d", name), vtepName(vni)];
+    const links = [bridgeName("m", name), bridgeName("d", name), ...listTunnelDevices(vni)];
     return links.flatMap((from) => links.filter((to) => to !== from).map((to) => [from, to] as const));
   });
   // A set of address pairs would need Linux 5.6.
@@ -101,6 +111,24 @@ function buildPortRules({ overlays, vni }: Cluster): { chain: Command[]; entry: 
     chain: buildChain(TABLE, "ports", rules),
     entry: [[hasStatus("dnat"), isAtLeast(SOURCE_PORT, last + 1), isLinkPair(pairs), jump("ports")]],
   };
+}
+
+/** Marks the packets from which the flow cache can learn an edge. It removes the mark where they leave the host. */
+function buildRequestChains({ overlays }: Cluster): Command[] {
+  const isRequest = [hasDirection("original"), lacksStatus("dnat")];
+  const rules = FAMILIES.flatMap((family): Rule[] => {
+    const ranges = mergeFamily(listRanges(overlays), family);
+    const isWithin = [isAnyOf(DESTINATION[family], ranges), isAnyOf(SOURCE[family], ranges)];
+    return ranges.length === 0 ? [] : [[...isRequest, ...isWithin, goto("mark_request")]];
+  });
+  const marks = [
+    [hasState("new"), setMark(MARKS.firstRequest)],
+    [hasState("established"), setMark(MARKS.laterRequest)],
+  ];
+  return [
+    ...buildChain(TABLE, "mark_request", marks),
+    ...buildChain(TABLE, "forward", rules, HOOKS.requestMarks.forward),
+  ];
 }
 
 function mergeFamily(prefixes: readonly Prefix[], family: Family): Prefix[] {

@@ -24,10 +24,12 @@ export class StaleFlows {
     });
   }
 
-  async delete(): Promise<void> {
+  /** `track` gives conntrack the flows of the addresses that it does not have yet. */
+  async delete(track?: (addresses: ReadonlySet<string>) => Promise<void> | undefined): Promise<void> {
     const addresses = [...this.#addresses];
     this.#addresses.clear();
     try {
+      if (addresses.length > 0) await track?.(new Set(addresses));
       const scope = { addresses: addresses.map(parseIp) };
       await endFlowsAsync(this.conntrack, scope, ({ protocol }) => protocol !== PROTOCOL_NUMBER.tcp);
     } catch (error) {

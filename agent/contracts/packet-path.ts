@@ -1,6 +1,6 @@
 import type { HostService } from "../../firewall/host/opening.ts";
+import type { Tuple } from "../../kernel/conntrack/linux.ts";
 import type { RawRules } from "../../kernel/packet-path/raw-rules.ts";
-import type { Host } from "../cleanup/host.ts";
 import type { Config } from "../config/config.ts";
 import { ExtensionPoint } from "../extension-point.ts";
 import { StateSlot } from "../http/state-slot.ts";
@@ -18,8 +18,18 @@ export const GUEST_RULES = new StateSlot<GuestRules>("guest rules");
 /** Returns true if the feature has enabled NAT in nftables. */
 export const NAT_USERS = new ExtensionPoint<(state: object) => boolean>();
 
-/** Returns true if the feature can have IPVS services. */
-export const IPVS_USERS = new ExtensionPoint<(host: Host) => boolean>();
+/** The flow cache, which repeats the verdicts of nftables for flows that conntrack does not know. */
+export interface CachedVerdicts {
+  /**
+   * Call this after a rule has become stricter for traffic within a network. It resolves once conntrack has the flows of
+   * these addresses, or all flows by default, and nftables judges their next packets.
+   */
+  retire(addresses?: ReadonlySet<string>): Promise<void>;
+  /** Returns true if the cache has the flow whose client sends this tuple. */
+  carries(tuple: Tuple): boolean;
+}
+
+export const CACHED_VERDICTS = new StateSlot<CachedVerdicts>("cached verdicts");
 
 /**
  * Lists the feature's destinations on this host, which containers must reach through the host's firewall. Returns

@@ -1,4 +1,5 @@
 import { removeUnused } from "../../agent/cleanup/resource.ts";
+import { CACHED_VERDICTS } from "../../agent/contracts/packet-path.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { bootId } from "../../agent/host/process.ts";
 import { getJson } from "../../agent/http/route-builders.ts";
@@ -28,6 +29,10 @@ export const dockerFeature: Feature<DockerService> = {
     const { startDocker } = await import("./start.ts");
     await context.retries.attempt("record that the Docker driver is enabled", () => recordOwnership(context));
     return startDocker({
+      onRestored: () =>
+        void CACHED_VERDICTS.read(context.state)
+          ?.retire()
+          .catch(() => {}),
       ...context,
       bootId: bootId(),
       createClusterNetwork: (request) => NETWORKS_STATE.get(context.state).change({ action: "ensure", ...request }),

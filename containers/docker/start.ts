@@ -51,6 +51,7 @@ const LISTING_POLL_MS = 200;
 
 export interface DockerDependencies
   extends Pick<DriverDependencies, "createClusterNetwork" | "checkStaticAddress" | "notifyStateChanged"> {
+  readonly onRestored?: () => void;
   readonly config: Config;
   readonly kernel: Kernel;
   readonly files: Files;
@@ -134,7 +135,7 @@ export class DockerService implements RunningFeature, ContainerEngine {
   #remoteAddresses: ReadonlySet<string> | undefined;
 
   constructor(
-    { config, kernel, files, log, retries, notifyStateChanged }: DockerDependencies,
+    { config, kernel, files, log, retries, notifyStateChanged, onRestored }: DockerDependencies,
     clock: Clock,
     driver: DockerDriver,
     socket: PluginSocket,
@@ -144,7 +145,7 @@ export class DockerService implements RunningFeature, ContainerEngine {
     this.#socket = socket;
     this.#forgetNeighbors = (overlay, addresses) =>
       forgetNeighbors({ kernel, log, store: driver.store }, overlay, addresses);
-    const repairer = new Repairer({ kernel, files, log, driver });
+    const repairer = new Repairer({ kernel, files, log, driver, onRestored });
     const containerMtus = new ContainerMtus(kernel, log);
     const reconciler = new Reconciler(parts.engine, driver, log, parts.gatewayNetwork);
     this.#reconciler = reconciler;

@@ -1,3 +1,4 @@
+import { CACHED_VERDICTS } from "../../agent/contracts/packet-path.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { ADDRESS_BINDING } from "../../firewall/address-binding.ts";
 import { overlayFeature } from "../../overlay/agent/feature.ts";
@@ -10,6 +11,11 @@ export const containerFirewallFeature: Feature = {
     new (await import("./reconciler.ts")).ContainerFirewallReconciler({
       ...context,
       runDir: context.config.run_dir,
+      // A container may have used a forged address meanwhile.
+      onRestored: () =>
+        void CACHED_VERDICTS.read(context.state)
+          ?.retire()
+          .catch(() => {}),
       onAdopted(table) {
         // A saved ruleset can bring back bindings that no network needs anymore. A pass of the overlay removes them.
         if (table === ADDRESS_BINDING) context.find(overlayFeature)?.reload();

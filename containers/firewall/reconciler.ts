@@ -31,6 +31,8 @@ interface Dependencies extends Pick<FeatureContext, "kernel" | "files" | "log" |
   readonly runDir: string;
   /** Called after rules without a record were found and kept. */
   readonly onAdopted?: (table: FirewallTable) => void;
+  /** Called after lost rules were restored. */
+  readonly onRestored?: () => void;
 }
 
 /**
@@ -116,6 +118,7 @@ export class ContainerFirewallReconciler implements RunningFeature {
     // If records were created for existing rules, run another pass to add the containers' interface indexes to them.
     this.#isPassPending ||= plan.adopted.size > 0;
     if (plan.adopted.size > 0) this.#dependencies.onAdopted?.(table);
+    if (plan.restored.length > 0) this.#dependencies.onRestored?.();
     flushFlowsAfterRestore(kernel, table, plan);
     return plan.problems;
   }

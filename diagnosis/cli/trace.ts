@@ -9,7 +9,7 @@ import type { VipTraceBody } from "../../l4lb/api/vip-trace.ts";
 import { listServiceVips } from "../../l4lb/cli/workload-vips.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { ignoreNetError } from "../../lib/error.ts";
-import { formatFlowCacheReport } from "../../overlay/flow-cache/report.ts";
+import { formatCount } from "../../lib/text/count.ts";
 import { measureRequest } from "../trace/answer.ts";
 import { addClaimHops } from "../trace/claims.ts";
 import { fetchTraceContext, type TraceContext } from "../trace/context.ts";
@@ -172,11 +172,11 @@ export function splitPort(text: string): { readonly name: string; readonly port:
   return { name, port };
 }
 
-/** A probe never takes the path of a cached connection. The shortcut needs no note, because a capture pauses it. */
+/** A probe never takes the path of a cached connection. Edges need no note, because they repeat the probe's verdict. */
 function noteFlowCache({ files }: App, { hasAgent, config }: TraceContext, origin: TraceOrigin): string[] {
   const cache = hasAgent && origin.isContainer ? readStatus(files, config.run_dir)?.flowCache : undefined;
   if (cache === undefined || cache.connections === 0) return [];
   return [
-    `the probes do not test the flow cache (${formatFlowCacheReport(cache)}); to rule it out, set flow_cache to off`,
+    `the probes do not test the flow cache (${formatCount(cache.connections, "busy connection")}); to rule it out, set flow_cache to off`,
   ];
 }

@@ -1,13 +1,11 @@
 import { readClusterValues } from "../../agent/config/effective-settings.ts";
 import { editSettingsText, type RawSettings } from "../../agent/config/settings-text.ts";
-import { membershipPath } from "../../agent/host/membership-files.ts";
 import { dcosRangesPath } from "../../cluster/state-paths.ts";
 import { formatLiteralSecrets, literalSecretsPath } from "../../cluster/trust/literal-secrets.ts";
 import { readSecret } from "../../cluster/trust/secret.ts";
 import { isPassphrase } from "../../gossip/key.ts";
 import { DCOS_VIP_POOL } from "../../lib/dcos/config.ts";
 import { tryOr } from "../../lib/error.ts";
-import { isObject } from "../../lib/formats/object.ts";
 import { type FileEdit, planEdit, readContent, tryParseObject } from "../journal.ts";
 import { ALL_SUBNETS, isObsoleteDefault, RETIRED_SETTINGS } from "../retired-settings.ts";
 import type { MigrationHost } from "./host.ts";
@@ -32,12 +30,8 @@ export function planOneBehavior(host: MigrationHost, release: string | undefined
   ];
 }
 
-function listRetiredChanges({ files, settings }: MigrationHost, given: RawSettings): RawSettings {
+function listRetiredChanges({ settings }: MigrationHost, given: RawSettings): RawSettings {
   const removed = Object.keys(given).filter((key) => Object.hasOwn(RETIRED_SETTINGS, key));
-  const path = membershipPath(settings.config.state_dir);
-  const added = tryParseObject(readContent(files, path), path)?.["settings"];
-  // A preset wrote this value into every node's file, where it would override the cluster's value.
-  if (isObject(added) && added["shortcut"] === "on" && given["shortcut"] === "on") removed.push("shortcut");
   const joinDefaults = settings.config.join_defaults.split(",");
   const kept = joinDefaults.filter((entry) => !isObsoleteDefault(entry));
   const isOpen = settings.retired.some(({ key, isHarmless }) => key === "lan_access" && !isHarmless);

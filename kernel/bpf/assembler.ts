@@ -45,6 +45,7 @@ const HELPER = {
   get_hash_recalc: 34,
   skb_pull_data: 39,
   csum_update: 40,
+  skb_change_head: 43,
   get_socket_cookie: 46,
   skb_adjust_room: 50,
   fib_lookup: 69,
@@ -52,7 +53,6 @@ const HELPER = {
   get_netns_cookie: 122,
   ringbuf_output: 130,
   csum_level: 135,
-  redirect_neigh: 152,
   ktime_get_coarse_ns: 160,
   check_mtu: 163,
   snprintf: 165,
@@ -89,8 +89,6 @@ const PSEUDO_KFUNC_CALL = 2;
 /** A function that the kernel exports to programs by name (kfunc). */
 export interface KernelFunction {
   readonly id: number;
-  /** True if the function is in the module that `ProgramSpec.module` names. */
-  readonly isInModule: boolean;
 }
 
 interface Instruction {
@@ -207,8 +205,7 @@ export class BpfAssembler {
    * result is in r0.
    */
   call(helper: Helper | KernelFunction): this {
-    if (typeof helper === "object")
-      return this.#emit(JMP | CALL, 0, PSEUDO_KFUNC_CALL, Number(helper.isInModule), helper.id);
+    if (typeof helper === "object") return this.#emit(JMP | CALL, 0, PSEUDO_KFUNC_CALL, 0, helper.id);
     return this.#emit(JMP | CALL, 0, 0, 0, HELPER[helper]);
   }
 

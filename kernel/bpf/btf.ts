@@ -1,8 +1,7 @@
 import { NetError } from "../../lib/error.ts";
 import { fromCString } from "../../lib/formats/bytes.ts";
 
-export const BTF_DIRECTORY = "/sys/kernel/btf";
-export const KERNEL_BTF = `${BTF_DIRECTORY}/vmlinux`;
+export const KERNEL_BTF = "/sys/kernel/btf/vmlinux";
 export const MAX_BTF_BYTES = 32 << 20;
 
 /** Constants from linux/btf.h. */
@@ -31,23 +30,17 @@ export class Btf {
   readonly #positions: number[] = [0];
   readonly #named = new Map<string, number>();
   readonly #functions = new Map<string, number>();
-  readonly #base: Btf | undefined;
 
-  private constructor(bytes: Uint8Array, base: Btf | undefined) {
+  private constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
-    this.#base = base;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     if (bytes.length < 24 || this.#view.getUint16(0, true) !== MAGIC) throw btfError("the format is unknown");
     this.#strings = this.#u32(4) + this.#u32(16);
   }
 
-  /**
-   * Indexes the types in small steps. Only the structs, enums and functions in `names` can be looked up later. A module
-   * continues the IDs and the strings of its `base`, and supports only {@link functionId}.
-   */
-  static *parse(bytes: Uint8Array, names: readonly string[], base?: Btf): Generator<void, Btf> {
-    const btf = new Btf(bytes, base);
-    const firstId = base === undefined ? 0 : base.#positions.length - 1;
+  /** Indexes the types in small steps. Only the structs, enums and functions in `names` can be looked up later. */
+  static *parse(bytes: Uint8Array, names: readonly string[]): Generator<void, Btf> {
+    const btf = new Btf(bytes);
     const start = btf.#u32(4) + btf.#u32(8);
     const end = start + btf.#u32(12);
     // Decoding all of the kernel's names would take most of the time.
@@ -56,9 +49,9 @@ export class Btf {
       const [kind, count] = [btf.#kind(at), btf.#count(at)];
       if (kind > LAST_KIND) throw btfError(`type kind ${kind} is unknown`);
       const isSearched = kind === STRUCT || kind === ENUM || kind === FUNCTION;
-      const name = isSearched && outlines.has(btf.#readString(btf.#u32(at), readOutline)) ? btf.#name(at) : "";
+      const name = isSearched && outlines.has(readOutline(bytes, btf.#strings + btf.#u32(at))) ? btf.#name(at) : "";
       if (names.includes(name)) {
-        if (kind === FUNCTION) btf.#functions.set(name, firstId + btf.#positions.length);
+        if (kind === FUNCTION) btf.#functions.set(name, btf.#positions.length);
         else if (!btf.#named.has(name)) btf.#named.set(name, at);
       }
       if (btf.#positions.push(at) % TYPES_PER_STEP === 0) yield;
@@ -120,17 +113,8 @@ export class Btf {
   }
 
   #name(at: number): string {
-    return this.#string(this.#u32(at));
-  }
-
-  #string(offset: number): string {
-    return this.#readString(offset, (bytes, start) => fromCString(bytes.subarray(start, start + MAX_NAME_BYTES)));
-  }
-
-  #readString<T>(offset: number, read: (bytes: Uint8Array, start: number) => T): T {
-    const baseBytes = this.#base === undefined ? 0 : this.#base.#u32(20);
-    if (this.#base !== undefined && offset < baseBytes) return this.#base.#readString(offset, read);
-    return read(this.#bytes, this.#strings + offset - baseBytes);
+    const start = this.#strings + this.#u32(at);
+    return fromCString(this.#bytes.subarray(start, start + MAX_NAME_BYTES));
   }
 
   #u32(at: number): number {

@@ -1,7 +1,7 @@
 import { cString, fromCString } from "../../lib/formats/bytes.ts";
 import { bufferAddress, trySystemCall } from "../system/ffi.ts";
 import { withoutSignals } from "../system/signal.ts";
-import { BPF_NAME_MAX, bpf, bpfError, encodeBpfAttribute, readBpfInfo, tryBpf } from "./syscall.ts";
+import { BPF_NAME_MAX, bpfError, encodeBpfAttribute, readBpfInfo, tryBpf } from "./syscall.ts";
 
 /** Program types (linux/bpf.h, enum bpf_prog_type). */
 const TYPE = { classifier: 3, "cgroup-sock": 9, "raw-tracepoint": 17, "cgroup-sock-addr": 18 } as const;
@@ -34,8 +34,6 @@ const LOG_BYTES = 1 << 20;
 const LOG_LINES = 25;
 const LINE_MAX = 200;
 const PROGRAM_INFO_BYTES = 80;
-const BTF_INFO_BYTES = 32;
-const MODULE_NAME_BYTES = 64;
 const MAPS_MAX = 64;
 const EINVAL = 22;
 
@@ -46,8 +44,6 @@ export interface ProgramSpec {
   readonly hook: CgroupHook | "traffic" | "tracepoint";
   /** The license to declare. The kernel offers some helpers only to programs with a GPL-compatible license. */
   readonly license?: string;
-  /** The name of the kernel module whose functions the program calls. */
-  readonly module?: string | undefined;
   readonly instructions: Uint8Array;
 }
 
@@ -68,21 +64,16 @@ export function attachTypeOf(hook: CgroupHook): number {
  * lines of the verifier log.
  */
 export function loadProgram(spec: ProgramSpec): number {
-  using open = new DisposableStack();
-  // A call names its module by an index into this array, and index 0 stands for the kernel itself.
-  const modules = new Int32Array(new ArrayBuffer(8));
-  if (spec.module !== undefined) modules[1] = open.adopt(openModuleTypes(spec.module), closeProgram);
-  const result = load(spec, modules, undefined);
+  const result = load(spec, undefined);
   if (result >= 0) return result;
   const log = new Uint8Array(new ArrayBuffer(LOG_BYTES));
-  const retryResult = load(spec, modules, log);
+  const retryResult = load(spec, log);
   if (retryResult >= 0) return retryResult;
   throw loadError(spec, -result, fromCString(log));
 }
 
 function load(
-  { name, hook, instructions, module, license: licenseName = "" }: ProgramSpec,
-  modules: Int32Array,
+  { name, hook, instructions, license: licenseName = "" }: ProgramSpec,
   log: Uint8Array | undefined,
 ): number {
   const license = cString(licenseName);
@@ -99,31 +90,11 @@ function load(
       8: bufferAddress(instructions),
       16: bufferAddress(license),
       32: log === undefined ? 0 : bufferAddress(log),
-      120: module === undefined ? 0 : bufferAddress(new Uint8Array(modules.buffer)),
     },
     name: [48, name],
   });
   // A signal makes the verifier fail with EAGAIN, and Bun's garbage collector sends signals.
   return withoutSignals(() => tryBpf("programLoad", attribute));
-}
-
-/** Returns a descriptor of a module's type information. */
-function openModuleTypes(module: string): number {
-  const name = new Uint8Array(new ArrayBuffer(MODULE_NAME_BYTES));
-  for (let id = 0; ;) {
-    const next = encodeBpfAttribute({ u32: { 0: id } });
-    bpf(`find the type information of module ${module}`, "btfNextId", next);
-    id = new DataView(next.buffer).getUint32(4, true);
-    const descriptor = tryBpf("btfById", encodeBpfAttribute({ u32: { 0: id } }));
-    if (descriptor < 0) continue;
-    // struct bpf_btf_info: btf, btf_size, id, name, name_len, kernel_btf.
-    const info = readBpfInfo(descriptor, BTF_INFO_BYTES, (view) => {
-      view.setBigUint64(16, BigInt(bufferAddress(name)), true);
-      view.setUint32(24, name.length, true);
-    });
-    if (info.getUint32(28, true) !== 0 && fromCString(name) === module) return descriptor;
-    closeProgram(descriptor);
-  }
 }
 
 function loadError({ name, hook }: ProgramSpec, errno: number, log: string): Error {

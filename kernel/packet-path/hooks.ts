@@ -85,6 +85,8 @@ export const HOOKS = {
   multicastReceiver: at("dcos_multicast", "filter", -10, "input"),
   /** Needs the destination after NAT, because a published port can have the same number. */
   mesosDns: at("dcos_mesos_dns", "filter", -6, "input"),
+  /** Precedes policies, whose audit removes the mark. */
+  requestMarks: at("dcos_egress", "filter", -6, "forward"),
   /** Runs between destination and source NAT, where a packet has the real client and server. */
   isolation: at("dcos_overlay", "filter", -5, "input", "forward", "output"),
   /** Follows isolation, so that only the packets that a network admits count as denials. */

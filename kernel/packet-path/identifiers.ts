@@ -54,6 +54,10 @@ export const CONTAINER_RULE_PRIORITIES = {
 export const MARKS = {
   /** Routes a virtual IP's connection to another node's own address through the tunnel. */
   tunnel: 0x20_0000,
+  /** Show the flow cache a client's packet within the overlays, before and after the server's first answer. */
+  firstRequest: 0x40_0000,
+  laterRequest: 0x80_0000,
+  anyRequest: 0xc0_0000,
   /** Lets relayed queries pass the DNS redirect. It exists only in a container, so it takes the whole mark. */
   dnsRelay: 0xdc05_0035,
 } as const;

@@ -1,6 +1,6 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
 import type { Config } from "../../agent/config/config.ts";
-import { HOST_SERVICES, IPVS_USERS, NAT_USERS, REQUIRES_ENCRYPTION } from "../../agent/contracts/packet-path.ts";
+import { HOST_SERVICES, NAT_USERS, REQUIRES_ENCRYPTION } from "../../agent/contracts/packet-path.ts";
 import { VIP_NAME_SERVER } from "../../agent/contracts/vip-names.ts";
 import type { Feature, RunningFeature } from "../../agent/feature.ts";
 import { followBindings } from "../../cluster/definition/bindings.ts";
@@ -86,11 +86,6 @@ export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalSe
       const report = VIP_STATE.read(state)?.current();
       return report?.isSettled ? listLocalVips(report, config) : undefined;
     }),
-    // The record also covers `auto`, and services that remain after a change to another data plane.
-    IPVS_USERS.add(
-      ({ config, files }) =>
-        config.l4lb === "ipvs" || new UsedDataplanes(files, config.state_dir).others(undefined).includes("ipvs"),
-    ),
   ],
   commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };

@@ -15,12 +15,6 @@ export const OVERLAY_SETTINGS = {
     doc: "With `open`, containers reach the port of mesos_agent despite isolation, internal networks and policies.",
     reload: "live",
   }),
-  shortcut: choice(["on", "off"], "on", {
-    doc: "Forward the traffic within a network with eBPF, past netfilter, while no policy or firewall rule concerns it.",
-    scope: "cluster-default",
-    reload: "live",
-    inDcosMode: { values: ["off"], reason: "the feature needs eBPF" },
-  }),
   lan_clients: subnetList({
     doc: "Subnets whose machines may reach unpublished container ports, virtual IPs and dns_addresses.",
     scope: "cluster-default",

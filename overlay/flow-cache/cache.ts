@@ -1,252 +1,235 @@
-import type { Cancel } from "../../lib/clock.ts";
-import { hasErrno, messageOf } from "../../lib/error.ts";
+import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
+import { isTracing } from "../../kernel/changes.ts";
+import type { Tuple } from "../../kernel/conntrack/linux.ts";
+import { hasXfrmPolicies } from "../../kernel/routing/xfrm-policy.ts";
+import { equalData } from "../../lib/collections/equal-data.ts";
+import { messageOf } from "../../lib/error.ts";
+import { type Controller, startController } from "../../lib/scheduling/controller.ts";
+import type { Steps } from "../../lib/scheduling/steps.ts";
 import { runSliced } from "../../lib/scheduling/time-slice.ts";
-import type { ConnectionsOptions } from "./connections.ts";
-import { Controller, type ControllerOptions } from "./controller.ts";
-import type { Datapath, FlowKernel } from "./kernel/datapath.ts";
-import type { Symbols } from "./kernel/shortcut/symbols.ts";
+import type { Files } from "../../lib/storage/files.ts";
+import { Datapath } from "./kernel/datapath.ts";
+import { findRulesetSymbols } from "./kernel/ruleset-symbols.ts";
 import { detachAll, releaseLeftovers } from "./leftovers.ts";
-import { type FlowCacheReport, reportStoppedShortcut, type ShortcutReport } from "./report.ts";
-import type { ShortcutOptions } from "./shortcut/shortcut.ts";
+import type { FlowCacheReport, NetworksReport } from "./report.ts";
+import { Session, type SessionOptions } from "./session.ts";
+import { type Survey, Surveyor } from "./sites/survey.ts";
 
-/** The delay after an error, and between checks for an obstacle whose removal causes no notification. */
-export const RETRY_MS = 30_000;
-const IPSEC_CACHE_MS = 1000;
-const IPSEC = "the host has IPsec policies";
-const FOREIGN_TC = "another program has added a qdisc or a filter to the VXLAN link";
+/** The interval at which the agent looks for new rules and containers, while it is active and at rest. */
+const POLL_MS = [500, 1000] as const;
+const MIN_GAP_MS = 100;
+/** The interval of the checks for changes of traffic control, which the kernel does not announce. */
+const REVIEW_MS = 10_000;
+const RETRY_MS = 30_000;
 
-/**
- * The index of the VXLAN link, or the reason why there is nothing to cache. `waiting` leaves the programs of the
- * previous run attached, so that a restart drops no packet on kernels before 6.6.
- */
-export type Target = { readonly tunnel: number } | { readonly suspended: string } | "off" | "waiting";
-
-export interface FlowCacheOptions
-  extends ConnectionsOptions,
-    Omit<ShortcutOptions, "onSweep" | "onActivityChange" | "onError"> {
-  readonly kernel: FlowKernel;
-  readonly findTarget: () => Target;
-  readonly wantsShortcut: () => boolean;
+export interface FlowCacheOptions extends SessionOptions {
+  readonly files: Files;
+  /** Without an overlay, the programs of the previous run stay attached, so that a restart drops no packet. */
+  readonly readTarget: () => { readonly overlay: AppliedOverlay; readonly routesDirectly: boolean } | "off" | "waiting";
   /** Called with true before the first filter is added, and with false after the last one has been removed. */
   readonly setInstalled: (isInstalled: boolean) => void;
   readonly onStateChange: () => void;
 }
 
-interface Running {
-  readonly tunnel: number;
-  readonly symbols: Symbols | undefined;
-  readonly datapath: Datapath;
-  readonly controller: Controller;
-}
+type Inactive = Pick<FlowCacheReport, "state" | "reason">;
 
-type Inactive = Omit<FlowCacheReport, "connections">;
-
-/** Runs a controller whenever the host allows it. Any problem leaves the traffic on the kernel's path. */
+/** Runs a session whenever the host allows it. Any problem leaves the traffic on the kernel's path. */
 export class FlowCache {
   readonly #options: FlowCacheOptions;
-  #running: Running | undefined;
-  #inactive: Inactive = { state: "off" };
-  /** Prevents a start: an `unsupported` state until the next reload, and any other until the retry. */
-  #obstacle: Inactive | undefined;
+  readonly #surveyor: Surveyor;
+  readonly #controller: Controller;
+  #session: Session | undefined;
+  #survey: Survey | undefined;
+  #inactive: Inactive = { state: "idle" };
+  /** In monotonic time. */
+  #retryAt = 0;
+  #reviewAt = 0;
   #mayHaveLeftovers = true;
   #mayBeAttached = true;
-  #hasResumed = false;
-  #trial: Promise<string | undefined> | undefined;
-  /** The result of the shortcut's trial, or the reason for its failure. */
-  #shortcutSupport: Symbols | string | undefined;
-  #ipsecCheckedAt = Number.NEGATIVE_INFINITY;
-  #cancelRetry: Cancel | undefined;
-  #last: Promise<void> = Promise.resolve();
-  #finalTarget: Target | undefined;
+  #isAwaitingEvents = false;
+  #reported: readonly [FlowCacheReport, NetworksReport] | undefined;
+  #queue: Promise<unknown> = Promise.resolve();
 
   constructor(options: FlowCacheOptions) {
     this.#options = options;
+    this.#surveyor = new Surveyor(options.kernel, options.files);
+    this.#controller = startController(options.clock, {
+      name: "flows",
+      run: () => this.reconcile(),
+      pace: POLL_MS,
+      minGapMs: MIN_GAP_MS,
+    });
   }
 
   report(): FlowCacheReport {
-    if (this.#running === undefined) return { ...this.#inactive, connections: 0 };
-    const { isActive, connections, peers } = this.#running.controller;
-    return { state: isActive ? "active" : "idle", connections, ...(peers > 0 && { peers }) };
+    const { state, reason } = this.reportNetworks();
+    const peers = this.#session?.peers.size ?? 0;
+    return {
+      state,
+      connections: this.#session?.connections.size ?? 0,
+      ...(peers > 0 && { peers }),
+      ...(reason && { reason }),
+    };
   }
 
-  reportShortcut(): ShortcutReport {
-    const running = this.#running?.controller.shortcut;
-    if (running !== undefined) return running;
-    const [isWanted, { state, reason }] = [this.#options.wantsShortcut(), this.report()];
-    if (!isWanted || state === "off") return reportStoppedShortcut(isWanted);
-    const [support, none] = [this.#shortcutSupport, { networks: [], excluded: [] }];
-    if (reason !== undefined) return { state, ...none, reason };
-    if (typeof support === "string") return { state: "unsupported", ...none, reason: support };
-    return { state: "idle", ...none };
+  reportNetworks(): NetworksReport {
+    const [session, sites = []] = [this.#session, this.#survey?.sites];
+    if (session === undefined) return { ...this.#inactive, networks: [], excluded: [] };
+    const networks = sites.flatMap(({ name, ports }) => (ports.some(({ index }) => session.has(index)) ? name : []));
+    const excluded = sites.flatMap(({ name, obstacle }) =>
+      obstacle === undefined ? [] : { network: name, reason: obstacle },
+    );
+    const state = networks.length > 0 ? "active" : excluded.length > 0 ? "suspended" : "idle";
+    return { state, networks, excluded };
   }
 
-  revoke(): void {
-    this.#running?.controller.revoke();
+  /** Follows a change of rules or routes by this process: the kernel must forward each leased connection again. */
+  followChange(): void {
+    const terms = this.#session?.datapath.terms;
+    if (terms === undefined) return;
+    terms.revoke();
+    if (isTracing()) terms.pauseForTrace();
+    this.#options.totals.revocations++;
+    this.#controller.request();
   }
 
-  /** Follows a change of the target, and repairs the tunnel's filter. Calls run in sequence and never reject. */
-  reconcile(): Promise<void> {
-    this.#last = this.#last.then(async () => {
-      const [before, shortcutBefore] = [this.report(), this.reportShortcut()];
-      await this.#reconcile().catch((error: unknown) => {
-        this.#inactive = { state: "failed", reason: messageOf(error) };
-        this.#block(this.#inactive);
-        return this.#close(false).catch(() => undefined);
-      });
-      if (!Bun.deepEquals(shortcutBefore, this.reportShortcut())) this.#options.onStateChange();
-      const { state, reason } = this.report();
-      if (state === before.state && reason === before.reason) return;
+  /** Makes nftables judge the edges of these addresses again. By default, that is all edges. */
+  async retire(addresses?: ReadonlySet<string>): Promise<void> {
+    // An edge must not be learned again on terms that no longer apply.
+    if (addresses === undefined) await this.reconcile();
+    await this.#enqueue(() => this.#retire(addresses));
+  }
+
+  carries(tuple: Tuple): boolean {
+    return this.#session?.carries(tuple) === true;
+  }
+
+  request(): void {
+    this.#controller.request();
+  }
+
+  /** Also tries again after an error. */
+  reload(): void {
+    this.#retryAt = 0;
+    this.#controller.requestUrgently();
+  }
+
+  /** Never rejects. */
+  async reconcile(): Promise<void> {
+    await this.#enqueue(() => this.#pass()).catch(() => undefined);
+    const reported = [this.report(), this.reportNetworks()] as const;
+    const [{ state, reason }, previous] = [reported[0], this.#reported];
+    this.#reported = reported;
+    if (state !== previous?.[0].state || reason !== previous[0].reason)
       this.#options.log[state === "failed" ? "warn" : "info"]("flow cache changed", {
         state,
         ...(reason && { reason }),
       });
-      this.#options.onStateChange();
-    });
-    return this.#last;
+    if (!equalData(reported, previous)) this.#options.onStateChange();
   }
 
-  /** Like {@link reconcile}, but also tries again after a failed trial or an error. */
-  reload(): Promise<void> {
-    if (this.#obstacle?.state === "unsupported") this.#trial = undefined;
-    if (typeof this.#shortcutSupport === "string") this.#shortcutSupport = undefined;
-    this.#obstacle = undefined;
-    return this.reconcile();
-  }
-
-  /** Releases all connections. Unless `detaches` is set, the programs stay attached but forward nothing. */
+  /** Returns all traffic to the kernel. Unless `detaches` is set, the programs stay attached but forward nothing. */
   async stop(detaches: boolean): Promise<void> {
-    this.#finalTarget = detaches ? "off" : "waiting";
-    this.#cancelRetry?.();
-    await this.reconcile();
-    await this.#trial;
+    await this.#controller.stop();
+    this.#retryAt = Number.POSITIVE_INFINITY;
+    await this.#enqueue(() => this.#close({ state: detaches ? "off" : "idle" }, detaches)).catch(() => undefined);
     await this.#options.tracking.stop();
   }
 
-  async #reconcile(): Promise<void> {
-    const findTarget = (): Target => this.#finalTarget ?? this.#options.findTarget();
-    const isUsable = (target: Target): target is { readonly tunnel: number } =>
-      typeof target === "object" && "tunnel" in target && this.#obstacle === undefined;
-    const wantsShortcut = this.#options.wantsShortcut();
-    if (wantsShortcut && this.#shortcutSupport === undefined && isUsable(findTarget()))
-      this.#shortcutSupport = await this.#options.kernel.prepareShortcut().catch(messageOf);
-    const symbols = wantsShortcut && typeof this.#shortcutSupport === "object" ? this.#shortcutSupport : undefined;
-    const [target, running] = [findTarget(), this.#running];
-    const isSameKind = running === undefined || running.symbols === symbols;
-    const isSame = isUsable(target) && isSameKind && running?.tunnel === target.tunnel;
-    if (isSame && running.datapath.isAttached(target.tunnel, "tunnel")) return;
-    this.#inactive = this.#describe(target);
-    // Encryption and IPsec must apply at once.
-    const handsOver = this.#obstacle === undefined && (typeof target === "string" || isUsable(target));
-    await this.#close(isSameKind && (isUsable(target) || target === "waiting"), handsOver);
-    if (isUsable(target) && !this.#open(target.tunnel, symbols)) await this.#close(false);
-  }
-
-  #describe(target: Target): Inactive {
-    if (target === "off") return { state: "off" };
-    if (target === "waiting") return { state: "idle" };
-    return "suspended" in target
-      ? { state: "suspended", reason: target.suspended }
-      : (this.#obstacle ?? { state: "idle" });
-  }
-
-  async #close(staysAttached: boolean, handsOver = false): Promise<void> {
-    const { kernel, tracking, clock, log, setInstalled } = this.#options;
-    try {
-      await this.#running?.controller.close(handsOver).catch((error: unknown) => {
-        log.warn("flow cache not closed in order", { problem: messageOf(error) });
-        this.#mayHaveLeftovers = true;
+  /** Runs one job at a time. After an error, it removes the programs, and rejects only if that fails too. */
+  #enqueue(job: () => Steps<void>): Promise<void> {
+    const { clock } = this.#options;
+    const result = this.#queue
+      .then(() => runSliced(job(), clock))
+      .catch((error: unknown) => {
+        this.#retryAt = Math.max(this.#retryAt, clock.monotonic() + RETRY_MS);
+        this.#inactive = { state: "failed", reason: messageOf(error) };
+        return runSliced(this.#close(this.#inactive, true), clock);
       });
-      if (!this.#hasResumed) await runSliced(tracking.resume(), clock);
-      this.#hasResumed = true;
-      if (this.#mayHaveLeftovers) await runSliced(releaseLeftovers(kernel, tracking), clock);
-      this.#mayHaveLeftovers = false;
-      if (staysAttached || !this.#mayBeAttached) return;
-      await runSliced(detachAll(kernel), clock);
-      setInstalled(false);
-      this.#mayBeAttached = false;
-    } finally {
-      // The report changes last, so that the state `off` means that nothing is left.
-      const running = this.#running;
-      this.#running = undefined;
-      running?.datapath.close();
-    }
+    this.#queue = result.catch(() => undefined);
+    return result;
   }
 
-  /** Returns false if the programs cannot run on this tunnel. */
-  #open(tunnel: number, symbols: Symbols | undefined): boolean {
-    const { kernel, setInstalled } = this.#options;
+  *#retire(addresses: ReadonlySet<string> | undefined): Steps<void> {
+    if (this.#session === undefined) yield* this.#releaseLeftovers();
+    else yield* this.#session.retire(addresses);
+  }
+
+  *#pass(): Steps<void> {
+    const { kernel, clock, readTarget } = this.#options;
+    const [target, now] = [readTarget(), clock.monotonic()];
+    if (target === "off") return yield* this.#close({ state: "off" }, true);
+    if (now < this.#retryAt) return;
+    if (target === "waiting") return yield* this.#close({ state: "idle" }, false);
+    if (kernel.enter(hasXfrmPolicies))
+      return yield* this.#close({ state: "suspended", reason: "the host has IPsec policies" }, true);
+    if (now >= this.#reviewAt) {
+      this.#reviewAt = now + REVIEW_MS;
+      this.#surveyor.forget();
+      this.#session?.review();
+    }
+    const survey = yield* this.#surveyor.survey(target.overlay, target.routesDirectly);
+    if (survey === undefined) return this.#controller.request();
+    if (this.#session === undefined) yield* this.#open(survey);
+    yield* this.#session?.follow(target.overlay, survey) ?? [];
+    this.#survey = survey;
+    this.#awaitEvents();
+  }
+
+  /** A node without containers loads nothing. */
+  *#open({ sites }: Survey): Steps<void> {
+    const { kernel, files, setInstalled } = this.#options;
+    yield* this.#close({ state: "idle" }, false);
+    if (sites.length === 0) return;
+    const symbols = yield* findRulesetSymbols(files);
+    let datapath: Datapath;
+    try {
+      datapath = new Datapath(kernel, { symbols });
+    } catch (error) {
+      this.#retryAt = Number.POSITIVE_INFINITY;
+      return yield* this.#close({ state: "unsupported", reason: messageOf(error) }, true);
+    }
+    this.#session = new Session(datapath, this.#options);
     this.#mayBeAttached = true;
     setInstalled(true);
-    let datapath: Datapath | undefined;
+  }
+
+  *#close(inactive: Inactive, detaches: boolean): Steps<void> {
+    const { kernel, log, setInstalled } = this.#options;
+    const session = this.#session;
     try {
-      datapath = kernel.open(symbols);
-      if (datapath.attach(tunnel, "tunnel")) {
-        const controller = this.#createController(datapath, symbols && tunnel);
-        this.#running = { tunnel, symbols, datapath, controller };
-        return true;
-      }
-      this.#inactive = { state: "suspended", reason: FOREIGN_TC };
+      yield* session?.release() ?? [];
     } catch (error) {
-      this.#inactive = { state: hasErrno(error, "ENODEV") ? "failed" : "unsupported", reason: messageOf(error) };
+      log.warn("flow cache not closed in order", { problem: messageOf(error) });
+      this.#mayHaveLeftovers = true;
     }
-    datapath?.close();
-    this.#block(this.#inactive);
-    return false;
-  }
-
-  #createController(datapath: Datapath, shortcutTunnel: number | undefined): Controller {
-    const options: ControllerOptions = {
-      ...this.#options,
-      mayAdmit: () => this.#mayAdmit(),
-      onSweep: () => {
-        this.#checkIpsec();
-        void this.reconcile();
-      },
-      onActivityChange: this.#options.onStateChange,
-      onError: (error) => this.#interrupt({ state: "failed", reason: messageOf(error) }),
-    };
-    return new Controller(datapath, options, shortcutTunnel);
-  }
-
-  async #mayAdmit(): Promise<boolean> {
-    this.#checkIpsec();
-    if (this.#obstacle !== undefined) return false;
-    this.#trial ??= this.#options.kernel.trial().catch(messageOf);
-    const reason = await this.#trial;
-    if (reason !== undefined) this.#interrupt({ state: "unsupported", reason });
-    return reason === undefined;
-  }
-
-  #checkIpsec(): void {
-    const now = this.#options.clock.monotonic();
-    if (now - this.#ipsecCheckedAt < IPSEC_CACHE_MS) return;
-    if (this.#options.hasIpsec()) this.#interrupt({ state: "suspended", reason: IPSEC });
-    else this.#ipsecCheckedAt = now;
-  }
-
-  #interrupt(obstacle: Inactive): void {
-    this.#block(obstacle);
-    void this.reconcile();
-  }
-
-  #block(obstacle: Inactive): void {
-    this.#obstacle = obstacle;
-    this.#cancelRetry?.();
-    if (obstacle.state === "unsupported" || this.#finalTarget !== undefined) return;
-    this.#cancelRetry = this.#options.clock.schedule(RETRY_MS, () => this.#retry());
-  }
-
-  #retry(): void {
-    const obstacle = this.#obstacle;
+    this.#session = undefined;
+    session?.datapath.close();
     try {
-      if (obstacle?.reason === IPSEC && this.#options.findTarget() !== "off" && this.#options.hasIpsec()) {
-        this.#block(obstacle);
-        return;
+      yield* this.#releaseLeftovers();
+    } finally {
+      if (detaches && this.#mayBeAttached) {
+        yield* detachAll(kernel);
+        setInstalled(false);
+        this.#mayBeAttached = false;
       }
-    } catch {
-      // The next candidate repeats the check and reports its error.
     }
-    this.#obstacle = undefined;
-    void this.reconcile();
+    // The report changes last, so that the state `off` means that nothing is left.
+    this.#inactive = inactive;
+  }
+
+  *#releaseLeftovers(): Steps<void> {
+    if (this.#mayHaveLeftovers) yield* releaseLeftovers(this.#options);
+    this.#mayHaveLeftovers = false;
+  }
+
+  #awaitEvents(): void {
+    if (this.#isAwaitingEvents || this.#session === undefined) return;
+    this.#isAwaitingEvents = true;
+    const wake = (): void => {
+      this.#isAwaitingEvents = false;
+      this.#controller.request();
+    };
+    this.#session.datapath.waitForEvents().then(wake, wake);
   }
 }

@@ -1,25 +1,15 @@
 import type { ConntrackEntry } from "../../kernel/conntrack/entry.ts";
-import { invertTuple, tupleKey } from "../../kernel/conntrack/linux.ts";
-import { equalIp } from "../../lib/address.ts";
+import { type Tuple, tupleKey } from "../../kernel/conntrack/linux.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { hasErrno } from "../../lib/error.ts";
-import {
-  type Connection,
-  type Datapath,
-  type EndReason,
-  type FlowEntry,
-  type FlowEvent,
-  MAX_CONNECTIONS,
-} from "./kernel/datapath.ts";
-import type { Links } from "./links.ts";
-import type { Paths } from "./paths.ts";
+import type { Datapath } from "./kernel/datapath.ts";
+import { type Connection, type EndReason, type FlowEntry, MAX_CONNECTIONS } from "./kernel/model.ts";
 import type { FlowCacheTotals, RejectionReason, ReleaseReason } from "./report.ts";
 import { findObstacle, type Tracked, type Tracking } from "./tracking.ts";
 
 /** A connection is released after this time without a cached packet. */
 export const IDLE_MS = 10_000;
-/** The programs stop caching this long after the last sweep, so a dead or hung agent leaves no flow behind. */
-export const DEADLINE_MS = 6000;
+export const SWEEP_INTERVAL_MS = 2000;
 
 const RELEASE_REASON: Readonly<Record<EndReason, ReleaseReason>> = {
   closing: "closed",
@@ -27,23 +17,15 @@ const RELEASE_REASON: Readonly<Record<EndReason, ReleaseReason>> = {
   translation: "changed",
 };
 
-export type Candidate = Extract<FlowEvent, { kind: "candidate" }>;
-
 export interface ConnectionsOptions {
   readonly tracking: Tracking;
-  readonly paths: Paths;
   readonly clock: Clock;
   readonly totals: FlowCacheTotals;
   /** Receives the new bytes of each connection whose client is a container on this node. */
   readonly countBytes: (connection: Connection, sentBytes: number, receivedBytes: number) => void;
 }
 
-interface Path {
-  readonly container: number;
-  readonly uplink: number;
-}
-
-interface Cached extends Tracked, Path {
+interface Cached extends Tracked {
   readonly id: number;
   readonly isClientLocal: boolean;
   /** The packets and the bytes that have been counted, each for the original and the reply direction. */
@@ -52,35 +34,34 @@ interface Cached extends Tracked, Path {
   checkAt: number;
 }
 
-/** The cached connections. Each step is complete in itself, so that admissions can run between those of a sweep. */
+type ConnectionMaps = Pick<Datapath, "insert" | "delete" | "entries">;
+
+/** The connections that can have leases. */
 export class Connections {
-  readonly #datapath: Datapath;
+  readonly #datapath: ConnectionMaps;
   readonly #options: ConnectionsOptions;
-  readonly #links: Links;
   readonly #byId = new Map<number, Cached>();
   /** Has both tuples of each connection. */
   readonly #byTuple = new Map<string, Cached>();
   #lastId = 0;
+  #sweepAt = 0;
 
-  constructor(datapath: Datapath, links: Links, options: ConnectionsOptions) {
+  constructor(datapath: ConnectionMaps, options: ConnectionsOptions) {
     this.#datapath = datapath;
     this.#options = options;
-    this.#links = links;
   }
 
   get size(): number {
     return this.#byId.size;
   }
 
-  /** Returns true if the connection was added. */
-  admit(candidate: Candidate): boolean {
-    const known = this.#byTuple.get(tupleKey(invertTuple(candidate.tuple)));
-    if (known !== undefined && this.#keep(known, candidate)) return false;
-    const rejection = this.#tryAdmit(candidate);
+  /** Adds the connection whose packets arrive with this tuple. */
+  admit(tuple: Tuple, isSenderLocal: boolean): void {
+    if (this.#byTuple.has(tupleKey(tuple))) return;
+    const rejection = this.#tryAdmit(tuple, isSenderLocal);
     const { totals } = this.#options;
     if (rejection === undefined) totals.admissions++;
     else increment(totals.rejections, rejection);
-    return rejection === undefined;
   }
 
   end(id: number, reason: EndReason): void {
@@ -88,17 +69,19 @@ export class Connections {
     if (cached !== undefined) this.#release(cached, RELEASE_REASON[reason]);
   }
 
-  /** Counts the traffic, and releases the connections that have ended, are idle or use a `broken` link. */
-  *sweep(broken: ReadonlySet<number>): Generator<void> {
+  /** If a sweep is due, counts the traffic, and releases the connections that have ended or are idle. */
+  *sweep(): Generator<void> {
+    const now = this.#options.clock.monotonic();
+    if (this.size === 0 || now < this.#sweepAt) return;
+    this.#sweepAt = now + SWEEP_INTERVAL_MS;
     for (const entry of this.#datapath.entries()) {
       const cached = this.#byId.get(entry.id);
       if (cached !== undefined) this.#count(cached, entry);
       if (entry.ended !== undefined) this.end(entry.id, entry.ended);
       yield;
     }
-    const now = this.#options.clock.monotonic();
     for (const cached of this.#byId.values()) {
-      const reason = broken.has(cached.container) || broken.has(cached.uplink) ? "link" : this.#check(cached, now);
+      const reason = this.#check(cached, now);
       if (reason !== undefined) this.#release(cached, reason);
       yield;
     }
@@ -111,39 +94,14 @@ export class Connections {
     }
   }
 
-  /**
-   * Handles the report of a connection that has an entry but still takes the kernel's path, for example because a
-   * rule marks its packets. Releasing it as idle would only lead to another admission.
-   */
-  #keep(cached: Cached, candidate: Candidate): boolean {
-    const path = this.#findPath(cached, candidate);
-    const isSamePath = path?.container === cached.container && path.uplink === cached.uplink;
-    if (isSamePath) cached.activeAt = this.#options.clock.monotonic();
-    else this.#release(cached, "link");
-    return isSamePath;
-  }
-
-  #tryAdmit(candidate: Candidate): RejectionReason | undefined {
+  #tryAdmit(tuple: Tuple, isSenderLocal: boolean): RejectionReason | undefined {
     if (this.#byId.size >= MAX_CONNECTIONS) return "full";
-    const entry = this.#options.tracking.find(invertTuple(candidate.tuple));
+    const entry = this.#options.tracking.find(tuple);
     if (entry === undefined) return "untracked";
-    const obstacle = findObstacle(entry);
-    if (obstacle !== undefined) return obstacle;
-    const path = this.#findPath(entry, candidate);
-    if (path === undefined) return "path";
-    if (!this.#links.attach(path.container, "container") || !this.#links.attach(path.uplink, "uplink")) return "link";
-    return this.#insert(entry, path, isFromClient(entry, candidate));
+    return findObstacle(entry) ?? this.#insert(entry, isSenderLocal === (tupleKey(entry.original) === tupleKey(tuple)));
   }
 
-  #findPath(connection: Connection, candidate: Candidate): Path | undefined {
-    const { paths } = this.#options;
-    const { source } = isFromClient(connection, candidate) ? connection.original : connection.reply;
-    const container = paths.findContainer(candidate.from, source);
-    const uplink = container === undefined ? undefined : paths.findUplink(candidate.tuple.destination);
-    return container === undefined || uplink === undefined ? undefined : { container, uplink };
-  }
-
-  #insert(entry: ConntrackEntry, path: Path, isClientLocal: boolean): RejectionReason | undefined {
+  #insert(entry: ConntrackEntry, isClientLocal: boolean): RejectionReason | undefined {
     const { tracking, clock } = this.#options;
     const keys = [tupleKey(entry.original), tupleKey(entry.reply)];
     for (const key of keys) {
@@ -155,7 +113,6 @@ export class Connections {
     this.#lastId = (this.#lastId % 0xff_ff_ff_ff) + 1;
     const id = this.#lastId;
     try {
-      if (this.#byId.size === 0) this.#datapath.renew(DEADLINE_MS);
       this.#datapath.insert(id, tracked);
     } catch (error) {
       if (hasErrno(error, "E2BIG") || hasErrno(error, "ENOMEM")) return "full";
@@ -163,18 +120,9 @@ export class Connections {
     }
     // The first check is due at once: it limits the damage if the agent is killed and never returns.
     const now = clock.monotonic();
-    const cached: Cached = {
-      ...tracked,
-      ...path,
-      id,
-      isClientLocal,
-      counted: [0, 0, 0, 0],
-      activeAt: now,
-      checkAt: now,
-    };
+    const cached: Cached = { ...tracked, id, isClientLocal, counted: [0, 0, 0, 0], activeAt: now, checkAt: now };
     this.#byId.set(id, cached);
     for (const key of keys) this.#byTuple.set(key, cached);
-    for (const link of [path.container, path.uplink]) this.#links.count(link, 1);
     return undefined;
   }
 
@@ -194,9 +142,8 @@ export class Connections {
     cached.counted[packetsAt] = packets;
     cached.counted[bytesAt] = bytes;
     cached.activeAt = clock.monotonic();
-    const isSent = cached.isClientLocal !== isReply;
-    totals.traffic[isSent ? "sentPackets" : "receivedPackets"] += newPackets;
-    totals.traffic[isSent ? "sentBytes" : "receivedBytes"] += newBytes;
+    totals.packets += newPackets;
+    totals.bytes += newBytes;
     if (cached.isClientLocal) countBytes(cached, isReply ? 0 : newBytes, isReply ? newBytes : 0);
   }
 
@@ -205,7 +152,6 @@ export class Connections {
     const entries = this.#datapath.delete(cached);
     this.#byId.delete(cached.id);
     for (const tuple of [cached.original, cached.reply]) this.#byTuple.delete(tupleKey(tuple));
-    for (const link of [cached.container, cached.uplink]) this.#links.count(link, -1);
     for (const entry of entries) this.#count(cached, entry);
     // The connection may have ended since the event or the sweep that led here.
     const end = (["reset", "closing"] as const).find((reason) => entries.some(({ ended }) => ended === reason));
@@ -213,11 +159,6 @@ export class Connections {
     if (end === undefined) tracking.release(cached);
     else tracking.releaseEnded(cached, end === "reset");
   }
-}
-
-/** Returns true if the reported packets travel in the connection's original direction. */
-function isFromClient({ reply }: Connection, { tuple }: Candidate): boolean {
-  return equalIp(reply.source, tuple.destination) && reply.sourcePort === tuple.destinationPort;
 }
 
 function increment<Key>(counts: Map<Key, number>, key: Key): void {

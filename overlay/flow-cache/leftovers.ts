@@ -1,21 +1,29 @@
-import type { FlowKernel } from "./kernel/datapath.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import type { Steps } from "../../lib/scheduling/steps.ts";
+import { Edges, type EdgesOptions } from "./edges.ts";
+import { detachFilters, findFilters } from "./kernel/filters.ts";
+import { recoverLeftovers } from "./kernel/recover.ts";
 import type { Tracking } from "./tracking.ts";
 
-/** Releases the connections that were left by a killed agent or by a failed shutdown. */
-export function* releaseLeftovers(kernel: FlowKernel, tracking: Tracking): Generator<void> {
-  const { connections } = kernel.recover();
-  for (const connection of connections) {
+/** Returns the flows and connections of a killed agent, or of a failed shutdown, to the kernel. */
+export function* releaseLeftovers(
+  options: Omit<EdgesOptions, "countEdge"> & { readonly tracking: Tracking },
+): Steps<void> {
+  const { kernel, tracking } = options;
+  using leftovers = recoverLeftovers(kernel);
+  // The earlier run has counted most of their traffic.
+  yield* new Edges(leftovers.edges, { ...options, countEdge() {} }).retire(() => true);
+  yield* tracking.resume();
+  for (const connection of leftovers.connections) {
     if (connection.wasReset) tracking.releaseEnded(connection, true);
     else tracking.adopt(connection);
     yield;
   }
-  // Only the programs keep the old maps alive, and a later run must not release these connections again.
-  if (connections.length > 0) yield* detachAll(kernel);
 }
 
-export function* detachAll(kernel: FlowKernel): Generator<void> {
-  for (const link of kernel.findLinks()) {
-    kernel.detach(link);
+export function* detachAll(kernel: Kernel): Steps<void> {
+  for (const link of new Set(findFilters(kernel).map((filter) => filter.link))) {
+    detachFilters(kernel, link);
     yield;
   }
 }

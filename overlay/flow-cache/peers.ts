@@ -1,109 +1,82 @@
 import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
-import type { Mac } from "../../kernel/kernel.ts";
-import { formatIp } from "../../lib/address.ts";
-import type { Clock } from "../../lib/clock.ts";
-import { type Datapath, MAX_PEERS } from "./kernel/datapath.ts";
-import type { Links } from "./links.ts";
-import type { Paths } from "./paths.ts";
+import type { Kernel, Link, Mac } from "../../kernel/kernel.ts";
+import { lookUpRoutes } from "../../kernel/routing/route-lookup.ts";
+import type { Steps } from "../../lib/scheduling/steps.ts";
+import type { Datapath } from "./kernel/datapath.ts";
+import { MAX_PEERS } from "./kernel/model.ts";
 import { createTraffic, type FlowCacheTotals, type FlowCacheTraffic } from "./report.ts";
 
-const MAX_PEERS_PER_REVIEW = 256;
+const PEERS_PER_STEP = 256;
+const ETHERNET_ADDRESS = /^(?:[0-9a-f]{2}:){5}[0-9a-f]{2}$/;
+/** A packet to a cached peer keeps its inner conntrack entry, which these links could apply to the outer headers. */
+const SWITCHES: ReadonlySet<string | undefined> = new Set(["bridge", "openvswitch"]);
 
-export interface PeersOptions {
-  readonly paths: Paths;
-  readonly clock: Clock;
-  readonly totals: FlowCacheTotals;
-}
+type Nodes = AppliedOverlay["cluster"]["nodes"];
 
-interface Cached {
-  readonly address: string;
-  /** Undefined if the way to the peer cannot carry the cache's packets. */
-  readonly uplink: number | undefined;
-  counted: FlowCacheTraffic;
-}
-
-/** The other nodes, for which the programs add and remove the tunnel's headers. */
+/** The other nodes, for which the programs add and remove the VXLAN headers. */
 export class Peers {
+  readonly #kernel: Kernel;
   readonly #datapath: Datapath;
-  readonly #links: Links;
-  readonly #options: PeersOptions;
-  /** In the order of their last review. */
-  readonly #byMac = new Map<Mac, Cached>();
-  /** The peers whose uplink must be looked up again. */
-  readonly #due = new Set<Mac>();
-  #followed: AppliedOverlay["cluster"] | undefined;
-  #size = 0;
+  readonly #totals: FlowCacheTotals;
+  /** The traffic that has been counted, in the order of the last count. */
+  readonly #counted = new Map<Mac, FlowCacheTraffic>();
+  #followed: { readonly nodes: Nodes; readonly routes: number } | undefined;
+  /** The links that need the programs. A peer's lease follows the kernel's route, so a wrong one only costs speed. */
+  uplinks: readonly Link[] = [];
 
-  constructor(datapath: Datapath, links: Links, options: PeersOptions) {
+  constructor(kernel: Kernel, datapath: Datapath, totals: FlowCacheTotals) {
+    this.#kernel = kernel;
     this.#datapath = datapath;
-    this.#links = links;
-    this.#options = options;
+    this.#totals = totals;
   }
 
   get size(): number {
-    return this.#size;
+    return this.#counted.size;
   }
 
-  /** Adds and removes peers. A peer's lease follows the kernel's route, so an outdated uplink only costs speed. */
-  *follow({ cluster, node }: AppliedOverlay): Generator<void> {
-    if (cluster === this.#followed && this.#due.size === 0) return;
-    const others = cluster.nodes.filter(({ name, hasLeft }) => name !== node && !hasLeft).slice(0, MAX_PEERS);
-    const wanted = new Map(others.map(({ vtep, address }) => [vtep.mac, address]));
-    for (const mac of this.#byMac.keys()) if (!wanted.has(mac)) this.#release(mac);
-    for (const [mac, ip] of wanted) {
-      const [known, address] = [this.#byMac.get(mac), formatIp(ip)];
-      if (known?.address === address && !this.#due.has(mac)) continue;
-      const uplink = this.#options.paths.findPeerUplink(ip);
-      if (known?.address !== address || known.uplink !== uplink) this.#add(mac, address, uplink);
+  /** Makes `nodes` the peers. The programs cannot compute the outer UDP checksum that VXLAN needs over IPv6. */
+  *follow(nodes: Nodes, self: string): Steps<void> {
+    const kernel = this.#kernel;
+    const { routes } = kernel.notifications();
+    if (nodes === this.#followed?.nodes && routes === this.#followed.routes) return;
+    const others = nodes
+      .filter(({ name, hasLeft, address }) => name !== self && !hasLeft && address.family === 4)
+      .slice(0, MAX_PEERS);
+    const wanted = new Set(others.map(({ vtep }) => vtep.mac));
+    for (const mac of this.#counted.keys()) if (!wanted.has(mac)) this.#release(mac);
+    const links = new Set<number>();
+    for (let start = 0; start < others.length; start += PEERS_PER_STEP) {
+      const some = others.slice(start, start + PEERS_PER_STEP);
+      for (const route of kernel.enter(() => lookUpRoutes(some.map(({ address }) => ({ to: address })))))
+        if (route !== undefined) links.add(route.link);
+      for (const { vtep } of some.filter((node) => !this.#counted.has(node.vtep.mac))) {
+        this.#datapath.insertPeer(vtep.mac);
+        this.#counted.set(vtep.mac, createTraffic());
+      }
       yield;
     }
-    this.#due.clear();
-    this.#followed = cluster;
+    const isSuitable = ({ loopback, mac, kind }: Link) =>
+      !loopback && ETHERNET_ADDRESS.test(mac) && !SWITCHES.has(kind);
+    this.uplinks = [...links].flatMap((index) => kernel.linkAt(index) ?? []).filter(isSuitable);
+    this.#followed = { nodes, routes };
   }
 
-  /** Counts the traffic of some peers in turn, and releases those whose uplink is among `broken`. */
-  review(broken: ReadonlySet<number>): void {
-    for (const [mac, cached] of [...this.#byMac].slice(0, MAX_PEERS_PER_REVIEW)) {
-      this.#count(mac, cached);
-      this.#byMac.delete(mac);
-      this.#byMac.set(mac, cached);
-      this.#due.add(mac);
-    }
-    for (const [mac, { uplink }] of this.#byMac) if (uplink !== undefined && broken.has(uplink)) this.#release(mac);
+  /** Counts the traffic of some peers in turn. */
+  review(): void {
+    for (const mac of this.#counted.keys().take(PEERS_PER_STEP).toArray()) this.#count(mac);
   }
 
-  releaseAll(): void {
-    for (const mac of this.#byMac.keys()) this.#release(mac);
-  }
-
-  #add(mac: Mac, address: string, found: number | undefined): void {
-    this.#release(mac);
-    const uplink = found !== undefined && this.#links.attach(found, "uplink") ? found : undefined;
-    if (uplink !== undefined) {
-      this.#datapath.insertPeer(mac);
-      this.#links.count(uplink, 1);
-      this.#size++;
-    }
-    this.#byMac.set(mac, { address, uplink, counted: createTraffic() });
-  }
-
-  #count(mac: Mac, cached: Cached): void {
-    if (cached.uplink === undefined) return;
-    const { traffic } = this.#options.totals;
-    const current = this.#datapath.readPeer(mac);
-    for (const key of Object.keys(current) as (keyof FlowCacheTraffic)[]) {
-      traffic[key] += current[key] - cached.counted[key];
-    }
-    cached.counted = current;
+  #count(mac: Mac): void {
+    const [current, counted = createTraffic()] = [this.#datapath.readPeer(mac), this.#counted.get(mac)];
+    for (const key of Object.keys(current) as (keyof FlowCacheTraffic)[])
+      this.#totals.traffic[key] += current[key] - counted[key];
+    this.#counted.delete(mac);
+    this.#counted.set(mac, current);
   }
 
   #release(mac: Mac): void {
-    const cached = this.#byMac.get(mac);
-    this.#byMac.delete(mac);
-    if (cached?.uplink === undefined) return;
-    this.#count(mac, cached);
-    this.#links.count(cached.uplink, -1);
+    this.#count(mac);
+    this.#counted.delete(mac);
     this.#datapath.deletePeer(mac);
-    this.#size--;
   }
 }

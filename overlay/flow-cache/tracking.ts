@@ -1,5 +1,5 @@
 import { CONNTRACK_STATUS, type ConntrackEntry, TCP_FLAG, type TcpState } from "../../kernel/conntrack/entry.ts";
-import { tupleKey } from "../../kernel/conntrack/linux.ts";
+import { type Tuple, tupleKey } from "../../kernel/conntrack/linux.ts";
 import {
   type ConntrackEntries,
   expireAfter,
@@ -11,7 +11,7 @@ import { equalIp } from "../../lib/address.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { startTimer } from "../../lib/scheduling/controller.ts";
 import { runSliced } from "../../lib/scheduling/time-slice.ts";
-import { type Connection, MAX_CONNECTIONS, type Tuple } from "./kernel/datapath.ts";
+import { type Connection, MAX_CONNECTIONS } from "./kernel/model.ts";
 import type { RejectionReason } from "./report.ts";
 import type { WatchFile } from "./watch-file.ts";
 

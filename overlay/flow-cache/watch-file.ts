@@ -1,6 +1,7 @@
+import type { Tuple } from "../../kernel/conntrack/linux.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import type { Files } from "../../lib/storage/files.ts";
-import type { Connection, Tuple } from "./kernel/datapath.ts";
+import type { Connection } from "./kernel/model.ts";
 
 const MAX_FILE_BYTES = 8 << 20;
 const TCP = 6;

@@ -1,8 +1,9 @@
+import { CACHED_VERDICTS } from "../../agent/contracts/packet-path.ts";
 import type { FeatureContext } from "../../agent/feature.ts";
 import { FlushMarker } from "../../kernel/packet-path/conntrack/marker.ts";
 import {
   adoptOpenConnections,
-  type PublishedPorts,
+  type Hints,
   restoreDirections,
 } from "../../kernel/packet-path/conntrack/open-connections.ts";
 import { mayBeTranslated } from "../../kernel/packet-path/rules/translated-ports.ts";
@@ -51,7 +52,7 @@ export class ConnectionTracker {
     this.#marker = new FlushMarker(kernel);
     this.#deletions = startController(clock, {
       name: "stale-flows",
-      run: () => this.#staleFlows.delete(),
+      run: () => this.#staleFlows.delete((addresses) => CACHED_VERDICTS.read(context.state)?.retire(addresses)),
       pace: IDLE_MS,
       minGapMs: DELETION_GAP_MS,
       backoff: { first: DELETION_GAP_MS, max: DELETION_GAP_MS },
@@ -155,25 +156,29 @@ export class ConnectionTracker {
       if (this.#pending === pending) this.#pending = undefined;
     }
     if (this.#pickups === 0) return;
-    const steps = restoreDirections(kernel, [...bridges.difference(adopted)], listRanges(site), this.#findPublished());
+    const steps = restoreDirections(kernel, [...bridges.difference(adopted)], listRanges(site), this.#findHints());
     const count = await runSliced(steps, clock);
     if (count > 0) log.info("tracked connections restored", { count });
   }
 
   async #adoptOn(bridges: readonly string[], site: Site): Promise<void> {
     const { kernel, clock } = this.#context;
-    await adoptOpenConnections(kernel, bridges, listRanges(site), clock, this.#findPublished());
+    await adoptOpenConnections(kernel, bridges, listRanges(site), clock, this.#findHints());
   }
 
-  #findPublished(): PublishedPorts {
+  #findHints(): Hints {
     const published = new Set<string>();
     for (const { node, addresses, ports } of this.#listWorkloads()) {
       if (node !== this.#self) continue;
       for (const { container } of ports.filter(({ protocol, host }) => protocol === "tcp" && host !== undefined))
         for (const address of addresses) published.add(`${address} ${container}`);
     }
-    const { config } = this.#context;
-    return ({ ip, port }, client) => published.has(`${formatIp(ip)} ${port}`) && mayBeTranslated(config, client.port);
+    const { config, state } = this.#context;
+    return {
+      isPublished: ({ ip, port }, client) =>
+        published.has(`${formatIp(ip)} ${port}`) && mayBeTranslated(config, client.port),
+      isBypassed: (tuple) => CACHED_VERDICTS.read(state)?.carries(tuple) === true,
+    };
   }
 }
 

@@ -1,6 +1,7 @@
 import { hasTable } from "../../agent/cleanup/feature-tables.ts";
 import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { ENGINE_CONTAINERS } from "../../agent/contracts/containers.ts";
+import { CACHED_VERDICTS } from "../../agent/contracts/packet-path.ts";
 import type { FeatureContext } from "../../agent/feature.ts";
 import { identifyProcess } from "../../agent/host/process.ts";
 import type { Cluster } from "../../cluster/networks/cluster.ts";
@@ -9,6 +10,7 @@ import { snapshotPath } from "../../cluster/state-paths.ts";
 import { MAX_WAIT_MS } from "../../cluster/view/readiness.ts";
 import type { Enforcement } from "../../facts/kinds/node.ts";
 import type { Cancel } from "../../lib/clock.ts";
+import { sameItems } from "../../lib/collections/memo.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type Controller, startController, startTimer } from "../../lib/scheduling/controller.ts";
 import { KERNEL_POLL_MS, RESYNC_MS } from "../../lib/scheduling/rest.ts";
@@ -78,6 +80,10 @@ export class PolicyReconciler {
   /** Undefined after a change of the workloads. */
   #workloads: readonly Subject[] | undefined;
   #proxiedPorts: readonly ProxiedPort[] = [];
+  /** The addresses whose workload has changed since the table's last input. */
+  #changedAddresses = new Set<string>();
+  /** The other inputs of the rules that the flow cache repeats. Empty if they are unknown. */
+  #cachedInputs: readonly unknown[] = [];
   #enforcement: Enforcement = { revision: "" };
 
   constructor(options: ReconcilerOptions) {
@@ -105,6 +111,7 @@ export class PolicyReconciler {
         this.#lease.index.subscribe((delta) => {
           this.#workloads = undefined;
           this.#connections.noteChange(delta);
+          for (const { address } of delta.addresses) this.#changedAddresses.add(address);
           request();
         }),
       ],
@@ -173,13 +180,21 @@ export class PolicyReconciler {
     this.#workloads ??= [...this.#lease.index.all()];
     this.#proxiedPorts = this.#listProxiedPorts();
     const input = { policies, workloads: this.#workloads, nodes: topology.nodes, proxiedPorts: this.#proxiedPorts };
-    const { isRepair } = await this.#table.apply(topology.site, input);
+    const [changed, cachedInputs] = [this.#changedAddresses, this.#cachedInputs];
+    [this.#changedAddresses, this.#cachedInputs] = [new Set(), []];
+    const { isRepair, isRebuilt } = await this.#table.apply(topology.site, input);
     this.#isInherited = false;
     this.#setFollowing(true);
     this.#requestGuards(policies);
+    const areGuardsPending = this.#areGuardsPending;
+    const inputs = [policies, topology.site, areGuardsPending, ...topology.nodes.values()];
+    const hasSameRules = !isRebuilt && sameItems(inputs, cachedInputs);
+    if (!hasSameRules || changed.size > 0)
+      await CACHED_VERDICTS.read(context.state)?.retire(hasSameRules ? changed : undefined);
+    this.#cachedInputs = inputs;
     if (isRepair) context.log.warn("foreign change repaired", { count: 1, objects: [`table inet ${POLICY_TABLE}`] });
     context.retries.note(OPERATION, undefined);
-    if (this.#areGuardsPending) return;
+    if (areGuardsPending) return;
     if (revision !== this.#enforcement.revision) context.log.info("network policies applied", { revision });
     const [escaped] = await runSliced(findEscapes(policies, this.#lease.index.localExposures()), context.clock);
     const hasBridgeNetfilter = context.kernel.sysctl(BRIDGE_NETFILTER_SYSCTL) !== undefined;

@@ -1,5 +1,6 @@
+import { MARKS } from "../../kernel/packet-path/identifiers.ts";
 import { CLIENT, NO_PORT, SERVER, SERVER_PORT } from "../../kernel/packet-path/rules/agent-fields.ts";
-import { resetTcp, restoreDestination } from "../../kernel/packet-path/rules/agent-statements.ts";
+import { clearMark, resetTcp, restoreDestination } from "../../kernel/packet-path/rules/agent-statements.ts";
 import { PROTOCOL } from "../../kernel/packet-path/rules/fields.ts";
 import { hasState, isNot } from "../../kernel/packet-path/rules/statements.ts";
 import type { DirectField, DirectStatement, Key } from "../../kernel/packet-path/rules/syntax.ts";
@@ -46,6 +47,8 @@ export function buildVerdictChains(site: Site, direction: Direction): VerdictCha
   ];
   const audit: TableRule[] = [
     ...acceptSelf,
+    // The flow cache must not repeat this verdict, because each connection is counted.
+    [clearMark(MARKS.anyRequest)],
     [hasState("new"), jump(countAudited)],
     // A connection that was opened before the policy existed is counted once.
     [hasState("established"), jump(noteAudited)],

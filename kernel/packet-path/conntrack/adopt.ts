@@ -45,7 +45,7 @@ export function adoptConnections(
   using socket = Netlink.open(NETLINK_NETFILTER);
   // Any packet recreates a deleted entry, so each deletion directly precedes its replacement.
   const requests = connections.flatMap((connection): (Request & { readonly adds?: OpenConnection })[] => [
-    ...(reversed.has(connection) ? [encodeDeletion(connection)] : []),
+    ...(reversed.has(connection) ? [encodeDeletion(tuplesOf(connection).reply)] : []),
     { ...encodeRequest(connection, writeNewState, true), adds: connection },
   ]);
   const errors = socket.transact(requests);
@@ -60,9 +60,15 @@ export function adoptConnections(
   return adopted.length;
 }
 
-function encodeDeletion(connection: OpenConnection): Request {
-  const message = startRequest(IPCTNL_MSG_CT_DELETE, tuplesOf(connection).reply).finish();
-  return { message, tried: () => "delete a reversed connection" };
+/** Deletes the entries of untranslated connections whose packets no longer pass conntrack. */
+export function forgetConnections(tuples: readonly Tuple[]): void {
+  using socket = Netlink.open(NETLINK_NETFILTER);
+  const failure = socket.transact(tuples.map(encodeDeletion)).find((error) => error && !hasErrno(error, "ENOENT"));
+  if (failure !== undefined) throw failure;
+}
+
+function encodeDeletion(tuple: Tuple): Request {
+  return { message: startRequest(IPCTNL_MSG_CT_DELETE, tuple).finish(), tried: () => "delete a tracked connection" };
 }
 
 function encodeRequest(

@@ -1,17 +1,23 @@
 import { contains, type Prefix } from "../../../lib/address.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { runSliced } from "../../../lib/scheduling/time-slice.ts";
+import type { Tuple } from "../../conntrack/linux.ts";
 import type { Kernel } from "../../kernel.ts";
 import type { Destination } from "../../sockets/diag.ts";
-import { adoptConnections, type OpenConnection } from "./adopt.ts";
+import { adoptConnections, type OpenConnection, tuplesOf } from "./adopt.ts";
 import { areTypicalPorts, isContainer, listConnections, type SocketConnection } from "./container-sockets.ts";
 import { correctDirections } from "./directions.ts";
 
 // Conntrack takes the sender of the first packet that it sees for the client. For a connection that it has not seen
 // from the start, only the containers' sockets know the real direction. The generators yield between small steps.
 
-/** Returns true if a TCP client may have reached a container's port through a host port. */
-export type PublishedPorts = (server: Destination, client: Destination) => boolean;
+/** What the sockets do not show about a connection. */
+export interface Hints {
+  /** Returns true if a TCP client may have reached a container's port through a host port. */
+  readonly isPublished?: (server: Destination, client: Destination) => boolean;
+  /** Returns true for a client's tuple whose packets bypass conntrack, so that an entry would never end. */
+  readonly isBypassed?: (tuple: Tuple) => boolean;
+}
 
 interface Candidate extends OpenConnection {
   /** An entry without NAT would collide with the entry of the client's next packet, and reset the connection. */
@@ -27,11 +33,11 @@ export async function adoptOpenConnections(
   bridges: readonly string[],
   overlays: readonly Prefix[],
   clock: Clock,
-  isPublished?: PublishedPorts,
+  hints: Hints = {},
 ): Promise<number> {
   const subnets = listSubnets(kernel, bridges);
   if (subnets.length === 0) return 0;
-  const connections = await runSliced(listCandidates(kernel, subnets, overlays, isPublished), clock);
+  const connections = await runSliced(listCandidates(kernel, subnets, overlays, hints), clock);
   const bridged = connections.filter(
     ({ client, server, mayNeedNat }) =>
       !mayNeedNat && subnets.some((subnet) => isContainer(subnet, client.ip) && isContainer(subnet, server.ip)),
@@ -51,9 +57,9 @@ export function* restoreDirections(
   kernel: Kernel,
   bridges: readonly string[],
   overlays: readonly Prefix[],
-  isPublished?: PublishedPorts,
+  hints: Hints = {},
 ): Generator<void, number> {
-  const connections = yield* listCandidates(kernel, listSubnets(kernel, bridges), overlays, isPublished);
+  const connections = yield* listCandidates(kernel, listSubnets(kernel, bridges), overlays, hints);
   const streams = connections.filter(({ protocol }) => protocol === "tcp");
   return yield* correctEntries(kernel, streams, overlays);
 }
@@ -66,12 +72,14 @@ function* listCandidates(
   kernel: Kernel,
   subnets: readonly Prefix[],
   overlays: readonly Prefix[],
-  isPublished: PublishedPorts = () => false,
+  { isPublished = () => false, isBypassed = () => false }: Hints,
 ): Generator<void, Candidate[]> {
   const local = kernel.addresses().flatMap(({ address }) => (isOnOverlay(address, overlays) ? address : []));
   const mayNeedNat = ({ client, server, isClientSeen, isServerSending }: SocketConnection): boolean =>
     !isClientSeen && !isServerSending && (isOnOverlay(client, local) || isPublished(server, client));
-  return (yield* listConnections(subnets)).map((each) => ({ ...each, mayNeedNat: mayNeedNat(each) }));
+  return (yield* listConnections(subnets))
+    .filter((each) => !isBypassed(tuplesOf(each).original))
+    .map((each) => ({ ...each, mayNeedNat: mayNeedNat(each) }));
 }
 
 /**

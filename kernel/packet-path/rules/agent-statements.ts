@@ -5,6 +5,7 @@ import {
   bitwise,
   compare,
   expression,
+  hostU32,
   immediate,
   integerExpression,
   NFPROTO,
@@ -58,6 +59,7 @@ import {
 
 // The statements that the CNI plugins do not load. Constants are from linux/netfilter/nf_tables.h.
 
+const [META_KEY, META_SOURCE_REGISTER, META_MARK] = [2, 3, 3];
 const TCP_FLAG_BITS = { syn: 0x02, rst: 0x04, ack: 0x10 } as const;
 const TCP_FLAGS = integerField("tcp flags", {
   bytes: 1,
@@ -124,7 +126,7 @@ export function hasDirection(direction: "original" | "reply"): DirectStatement {
   return is(DIRECTION, direction);
 }
 
-export function lacksStatus(status: "assured" | "confirmed"): Statement {
+export function lacksStatus(status: "assured" | "confirmed" | "dnat"): Statement {
   return textStatement(`ct status & ${status} == 0`);
 }
 
@@ -134,6 +136,15 @@ export const setLabel = (label: Label): Statement => textStatement(`ct label set
 
 export const hasMark = (bit: Mark): Statement => textStatement(`${MARK.text} & ${bit} == ${bit}`);
 export const setMark = (bit: Mark): Statement => textStatement(`${MARK.text} set ${MARK.text} | ${bit}`);
+
+export function clearMark(bits: Mark): DirectStatement {
+  const mask = ~bits >>> 0;
+  return directStatement(`${MARK.text} set ${MARK.text} & ${mask}`, (scope) => [
+    ...encodeLoads([MARK], scope),
+    bitwise(hostU32(mask)),
+    expression("meta", attributes(u32(META_KEY, META_MARK), u32(META_SOURCE_REGISTER, REG_1))),
+  ]);
+}
 
 /** Matches the packets within a rate. A burst can use the allowance of one second. */
 export function isWithinRate(perSecond: number): DirectStatement {

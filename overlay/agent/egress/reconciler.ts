@@ -23,8 +23,8 @@ export class EgressReconciler implements RunningFeature {
   /** Undefined until the overlay's first pass, so that the table of the previous run stays in effect. */
   #overlay: AppliedOverlay | undefined;
   readonly #buildCommands = memoLast(
-    (cluster: Cluster, node: string, claimed: readonly Prefix[], routes: readonly Route[], hasShortcut: boolean) =>
-      buildEgressCommands({ cluster, node, claimed, routes }, { hasShortcut }),
+    (cluster: Cluster, node: string, claimed: readonly Prefix[], routes: readonly Route[], hasFlowCache: boolean) =>
+      buildEgressCommands({ cluster, node, claimed, routes }, { hasFlowCache }),
   );
 
   constructor(dependencies: Dependencies) {
@@ -38,7 +38,7 @@ export class EgressReconciler implements RunningFeature {
     this.#reconcile();
   }
 
-  /** The shortcut starts during a reload, so its port rules cannot wait for the overlay's next pass. */
+  /** The flow cache starts during a reload, so its port rules cannot wait for the overlay's next pass. */
   reload(): void {
     this.#reconcile();
   }

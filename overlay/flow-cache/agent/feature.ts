@@ -9,9 +9,7 @@ import {
   type FlowCacheReport,
   type FlowCacheTraffic,
   formatFlowCacheReport,
-  formatShortcutReport,
-  reportStoppedShortcut,
-  type ShortcutReport,
+  type NetworksReport,
 } from "../report.ts";
 import { listMarkers } from "./marker.ts";
 import { FLOW_CACHE_METRICS } from "./metrics.ts";
@@ -19,13 +17,9 @@ import { FLOW_CACHE } from "./state.ts";
 
 const SETTINGS = {
   flow_cache: choice(["auto", "off"], "auto", {
-    doc: "Forward busy connections between nodes with eBPF. `auto` does so if a trial with real traffic succeeds.",
+    doc: "Forward container traffic with eBPF once nftables has accepted it. `auto` does so if the kernel can.",
     reload: "live",
     inDcosMode: { values: ["off"], reason: "the feature needs eBPF" },
-  }),
-  flow_cache_qdisc: choice(["on", "off"], "off", {
-    doc: "Run the flow cache on kernels before 6.6, where attaching it to a link briefly drops packets.",
-    reload: "live",
   }),
 };
 
@@ -36,12 +30,12 @@ declare module "../../../agent/config/schema.ts" {
 declare module "../../../agent/status/status-file.ts" {
   interface AgentStatus {
     readonly flowCache?: FlowCacheReport;
-    readonly shortcut?: ShortcutReport;
+    readonly shortcut?: NetworksReport;
     readonly flowCacheTraffic?: Readonly<FlowCacheTraffic>;
   }
 }
 
-/** Forwards busy connections with eBPF. */
+/** Repeats the verdicts of nftables with eBPF. */
 export const flowCacheFeature: Feature = {
   name: "flow-cache",
   settings: SETTINGS,
@@ -55,11 +49,11 @@ export const flowCacheFeature: Feature = {
   resources: listFlowCacheResources,
   resourcesNeed: "nftables",
   status: {
-    read({ state, config }) {
+    read({ state }) {
       const cache = FLOW_CACHE.read(state);
       return {
         flowCache: cache?.report() ?? { state: "off", connections: 0 },
-        shortcut: cache?.reportShortcut() ?? reportStoppedShortcut(config.shortcut === "on"),
+        shortcut: cache?.reportNetworks() ?? { state: "off", networks: [], excluded: [] },
         flowCacheTraffic: (cache?.totals ?? createTotals()).traffic,
       };
     },
@@ -71,14 +65,11 @@ export const flowCacheFeature: Feature = {
         ...(isRunning(shortcut) && { shortcut: { ...stopped, networks: [], excluded: [] } }),
       };
     },
-    format: ({ flowCache, shortcut }) => [
-      ...(flowCache === undefined ? [] : [`flow cache      ${formatFlowCacheReport(flowCache)}`]),
-      ...(shortcut === undefined ? [] : [`shortcut        ${formatShortcutReport(shortcut)}`]),
-    ],
+    format: ({ shortcut }) => (shortcut === undefined ? [] : [`flow cache      ${formatFlowCacheReport(shortcut)}`]),
   },
 };
 
-function isRunning(report: FlowCacheReport | ShortcutReport | undefined): boolean {
+function isRunning(report: FlowCacheReport | NetworksReport | undefined): boolean {
   return report?.state === "active" || report?.state === "idle";
 }
 

@@ -15,7 +15,7 @@ export const FLOW_CACHE_METRICS: readonly Metric[] = [
   }),
   gauge(
     "dcos_net_flow_cache_connections",
-    "Number of connections in the flow cache.",
+    "Number of busy connections that the flow cache forwards without an edge.",
     ({ state }) => FLOW_CACHE.read(state)?.report().connections ?? 0,
   ),
   gauge(
@@ -27,9 +27,9 @@ export const FLOW_CACHE_METRICS: readonly Metric[] = [
     "gauge",
     "dcos_net_shortcut_networks",
     "state",
-    "Number of local networks on and off the shortcut.",
+    "Number of local networks with and without the flow cache.",
     ({ state }) => {
-      const report = FLOW_CACHE.read(state)?.reportShortcut();
+      const report = FLOW_CACHE.read(state)?.reportNetworks();
       return [
         ["active", report?.networks.length ?? 0],
         ["excluded", report?.excluded.length ?? 0],
@@ -58,13 +58,13 @@ export const FLOW_CACHE_METRICS: readonly Metric[] = [
   ),
   counter(
     "dcos_net_flow_cache_packets_total",
-    "Number of packets that the flow cache forwarded.",
-    total(({ traffic }) => traffic.sentPackets + traffic.receivedPackets),
+    "Estimated number of packets that the flow cache forwarded.",
+    total(({ packets }) => packets),
   ),
   counter(
     "dcos_net_flow_cache_bytes_total",
-    "Number of bytes that the flow cache forwarded.",
-    total(({ traffic }) => traffic.sentBytes + traffic.receivedBytes),
+    "Estimated number of bytes that the flow cache forwarded.",
+    total(({ bytes }) => bytes),
   ),
   counter(
     "dcos_net_flow_cache_revocations_total",

@@ -1,25 +1,55 @@
 import type { BpfMap } from "../../../kernel/bpf/map.ts";
 import { systemCall } from "../../../kernel/system/ffi.ts";
 import { CONTROL } from "./layout.ts";
+import { LEASE_MS } from "./model.ts";
 
 const CLOCK_MONOTONIC_COARSE = 6;
 
-/** The terms on which the programs grant leases. */
-export interface Terms {
-  readonly deadlineNs: bigint;
-  readonly leaseNs: bigint;
-  readonly generation: number;
-}
+/** The agent's side of the control block. Its programs take nothing before the first {@link grant}. */
+export class Terms {
+  readonly #map: BpfMap;
+  readonly #view = new DataView(new ArrayBuffer(CONTROL.bytes));
 
-/** No lease has generation 0, and none can begin before the deadline. */
-export const STOPPED: Terms = { deadlineNs: 0n, leaseNs: 0n, generation: 0 };
+  constructor(map: BpfMap, leaseMs = LEASE_MS) {
+    this.#map = map;
+    this.#view.setBigUint64(CONTROL.leaseNs.offset, toNanoseconds(leaseMs), true);
+  }
 
-export function writeTerms(control: BpfMap, { deadlineNs, leaseNs, generation }: Terms): void {
-  const view = new DataView(new ArrayBuffer(CONTROL.bytes));
-  view.setBigUint64(CONTROL.deadline.offset, deadlineNs, true);
-  view.setBigUint64(CONTROL.leaseNs.offset, leaseNs, true);
-  view.setUint32(CONTROL.generation.offset, generation, true);
-  control.set(new Uint8Array(4), new Uint8Array(view.buffer));
+  /** Sets the deadline, and the generation of the examined ruleset. With 0, the programs learn and start nothing. */
+  grant(ms: number, ruleset: number, pausesPeers = false): void {
+    this.#view.setBigUint64(CONTROL.deadline.offset, readKernelClockNs() + toNanoseconds(ms), true);
+    this.#view.setUint32(CONTROL.ruleset.offset, ruleset, true);
+    this.#view.setUint32(CONTROL.pausesPeers.offset, Number(pausesPeers), true);
+    this.#write();
+  }
+
+  /** Ends all leases and routes, and voids the notes of the packets that are on their way through netfilter. */
+  revoke(): void {
+    this.#view.setUint32(CONTROL.generation.offset, this.#view.getUint32(CONTROL.generation.offset, true) + 1, true);
+    this.#write();
+  }
+
+  /** Also keeps the programs from learning and starting anything. Returns the function that undoes this. */
+  pause(): () => void {
+    const { offset } = CONTROL.ruleset;
+    const ruleset = this.#view.getUint32(offset, true);
+    this.#view.setUint32(offset, 0, true);
+    this.revoke();
+    return () => {
+      this.#view.setUint32(offset, ruleset, true);
+      this.#write();
+    };
+  }
+
+  /** Sends new flows and the VXLAN packets through netfilter until the next {@link grant}. */
+  pauseForTrace(): void {
+    this.#view.setUint32(CONTROL.pausesPeers.offset, 1, true);
+    this.pause();
+  }
+
+  #write(): void {
+    this.#map.set(new Uint8Array(4), new Uint8Array(this.#view.buffer));
+  }
 }
 
 /** Reads the clock that the programs use. */
@@ -30,6 +60,6 @@ export function readKernelClockNs(): bigint {
   return seconds * 1_000_000_000n + nanoseconds;
 }
 
-export function toNanoseconds(ms: number): bigint {
+function toNanoseconds(ms: number): bigint {
   return BigInt(Math.round(ms)) * 1_000_000n;
 }

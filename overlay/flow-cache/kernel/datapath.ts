@@ -1,159 +1,184 @@
-import type { Mac } from "../../../kernel/kernel.ts";
-import type { Ip, Prefix } from "../../../lib/address.ts";
-import type { EdgeCounts } from "../../../lib/net/edge.ts";
+import { BpfMap } from "../../../kernel/bpf/map.ts";
+import { closeProgram, loadProgram, programInfo } from "../../../kernel/bpf/program.ts";
+import { RingReader } from "../../../kernel/bpf/ring.ts";
+import { invertTuple } from "../../../kernel/conntrack/linux.ts";
+import type { Kernel, Mac } from "../../../kernel/kernel.ts";
+import type { LinkId } from "../../../kernel/links/clsact.ts";
+import { DEFAULT_PORT_RANGE, readPortRange } from "../../../kernel/sockets/port-range.ts";
+import { FAMILIES, type Family } from "../../../lib/address.ts";
 import type { FlowCacheTraffic } from "../report.ts";
-import type { Symbols } from "./shortcut/symbols.ts";
+import { Terms } from "./control.ts";
+import { EdgeTable } from "./edges/table.ts";
+import {
+  decodeCounts,
+  decodeEntry,
+  decodeEvent,
+  encodeEntry,
+  encodeKey,
+  encodeLink,
+  encodePeer,
+  encodePeerKeys,
+} from "./entries.ts";
+import { attachFilters, hasFilters, type LinkPrograms, type LoadedProgram } from "./filters.ts";
+import { ENTRY, MAPS, type MapName, PEER } from "./layout.ts";
+import { assembleLearn, type LearnOptions } from "./learn.ts";
+import type { CachedLink, Connection, FlowEntry, FlowEvent, LinkRole } from "./model.ts";
+import { assembleTake, type TakeOptions } from "./take.ts";
 
-/** Maximum number of cached connections of each address family. */
-export const MAX_CONNECTIONS = 16_384;
-export const MAX_PEERS = 16_384;
-/** The time for which the programs trust one verdict of the kernel. */
-export const LEASE_MS = 1000;
+/** The kernel lets only programs with a GPL-compatible license look up routes. It applies to the generated programs. */
+const LICENSE = "Dual BSD/GPL";
 
-export interface Tuple {
-  /** IP protocol number: 6 (TCP) or 17 (UDP). */
-  readonly protocol: number;
-  readonly source: Ip;
-  readonly destination: Ip;
-  readonly sourcePort: number;
-  readonly destinationPort: number;
-}
-
-/** The two tuples of a conntrack entry. A packet that arrives with one tuple must leave with the other one inverted. */
-export interface Connection {
-  readonly original: Tuple;
-  readonly reply: Tuple;
-}
-
-/**
- * - `closing`: a SYN, FIN or RST went through the kernel, so conntrack has seen it.
- * - `reset`: the cache forwarded an RST, so conntrack has not seen it.
- * - `translation`: the kernel sent a packet with an unexpected tuple, so the conntrack entry has been replaced.
- */
-export type EndReason = "closing" | "reset" | "translation";
-
-export type FlowEvent =
-  /**
-   * A forwarded flow has sent about 64 packets within 8 seconds into the VXLAN link with index `tunnel`. `tuple` is the
-   * tuple after NAT. `from` is the index of the link from which the host routed the packet, usually a bridge. A flow
-   * that stays uncached is reported at most once per second.
-   */
-  | { readonly kind: "candidate"; readonly tuple: Tuple; readonly tunnel: number; readonly from: number }
-  /** One direction of a connection has ended and takes the kernel's path from now on. */
-  | { readonly kind: "ended"; readonly id: number; readonly reason: EndReason };
-
-/** One direction of a cached connection. */
-export interface FlowEntry {
-  readonly id: number;
-  readonly isReply: boolean;
-  /** Packets that bypassed netfilter since the insertion. As in nftables counters, a GSO packet counts once. */
-  readonly packets: number;
-  /** The IP length of those packets. */
-  readonly bytes: number;
-  readonly isLeased: boolean;
-  readonly ended: EndReason | undefined;
-}
-
-/** `tunnel` is a VXLAN link of ours, `container` the host's end of a veth pair, and `uplink` an Ethernet link. */
-export type LinkRole = "tunnel" | "container" | "uplink";
-
-/** A link that takes part in the shortcut: a bridge, one of its ports, or the VXLAN link, which is its own bridge. */
-export interface ShortcutLink {
-  /** The index and the address of the bridge. */
-  readonly bridge: number;
-  readonly mac: Mac;
-  /** The addresses of the bridge's network on all nodes, at most one prefix for each family. The tunnel has none. */
-  readonly ranges?: readonly Prefix[];
-}
-
-export interface ShortcutTerms {
-  /** The time from now for which packets may take the shortcut. */
-  readonly routeMs: number;
-  /** The examined generation of the nftables ruleset. Without it, new TCP connections take the kernel's path. */
-  readonly ruleset?: number | undefined;
-  readonly pausesPeers?: boolean;
-}
-
-/** The traffic from one client address to one port of a server. */
-export interface ShortcutEdge extends EdgeCounts, Omit<Tuple, "sourcePort"> {}
-
-export interface ShortcutControl {
-  setTerms(terms: ShortcutTerms): void;
-  stop(): void;
-  /** Routes that the programs have already found follow a change only after `Datapath.revoke`. */
-  setLink(index: number, link: ShortcutLink): void;
-  deleteLink(index: number): void;
-  /** Returns the tuple of each active UDP flow within `ranges`, as its client sends it. */
-  readUdpFlows(ranges: readonly Prefix[], records: "keep" | "remove"): Tuple[];
-  /** Returns the traffic since the previous call. */
-  takeEdges(): ShortcutEdge[];
+/** Only tests set options other than `symbols`. */
+export interface DatapathOptions extends TakeOptions, LearnOptions {
+  readonly leaseMs?: number;
 }
 
 /** The programs and maps of the flow cache in one network namespace. Methods throw NetErrors. */
-export interface Datapath {
+export class Datapath {
+  readonly terms: Terms;
+  readonly edges: Readonly<Record<Family, EdgeTable>>;
+  readonly #kernel: Kernel;
+  readonly #options: DatapathOptions;
+  readonly #open = new DisposableStack();
+  readonly #maps = new Map<MapName, BpfMap>();
+  readonly #programs = new Map<LinkRole, LinkPrograms>();
+  readonly #events: RingReader;
+
+  /** Throws if the kernel cannot run the programs. Those of other links than ports are loaded on first use. */
+  constructor(kernel: Kernel, options: DatapathOptions = {}) {
+    this.#options = options;
+    this.#kernel = kernel;
+    try {
+      this.programsFor("port");
+      this.terms = new Terms(this.#map("control"), options.leaseMs);
+      const openTable = (family: Family) =>
+        new EdgeTable(family, this.#map(`edges${family}`), this.#map(`flows${family}`));
+      this.edges = { 4: openTable(4), 6: openTable(6) };
+      this.#events = this.#open.adopt(new RingReader(this.#map("events")), (reader) => reader.close());
+    } catch (error) {
+      this.close();
+      throw error;
+    }
+  }
+
+  programsFor(role: LinkRole): LinkPrograms {
+    const findMap = (name: MapName): number => this.#map(name).descriptor;
+    return this.#programs.getOrInsertComputed(role, () => ({
+      ingress: this.#load(`dcos_fc_take_${role[0]}`, assembleTake(findMap, role, this.#options)),
+      egress: this.#load(`dcos_fc_learn_${role[0]}`, assembleLearn(findMap, role, this.#options)),
+    }));
+  }
+
   /**
-   * Adds the filters for `role` to the link with this index, after all other filters, or replaces them. Returns false
-   * and changes nothing if the link has a foreign `ingress` qdisc or a shared filter block, and for a tunnel that runs
-   * over IPv6 or has a foreign qdisc or filter. A connection is cached only
-   * while its tunnel, its container and its uplink are all attached.
+   * Adds the programs after all other filters, or replaces them. Returns false and changes nothing if the link has a
+   * foreign `ingress` qdisc or a shared filter block.
    */
-  attach(link: number, role: LinkRole): boolean;
-  /** Returns false if the link or one of its filters has gone, or if {@link attach} would now refuse the link. */
-  isAttached(link: number, role: LinkRole): boolean;
-  /** Returns true if neither {@link detach} nor a later {@link attach} disturbs the link's traffic. */
-  canDetachFreely(link: number): boolean;
-  /** Removes our filters, and the qdisc if we added it and it is empty. Ignores missing links and filters. */
-  detach(link: number): void;
+  attach(link: LinkId, role: LinkRole): boolean {
+    return attachFilters(this.#kernel, link, this.programsFor(role));
+  }
 
-  /** Adds both directions, or neither. `id` is a 32-bit number. Fails with errno E2BIG if the cache is full. */
-  insert(id: number, connection: Connection): void;
-  /** Deletes both directions and returns their final state. Ignores missing entries. */
-  delete(connection: Connection): FlowEntry[];
-  /** Reads both directions of one connection. */
-  lookup(connection: Connection): FlowEntry[];
-  /** Reads all entries in batches. */
-  entries(): FlowEntry[];
+  isAttached(index: number, role: LinkRole): boolean {
+    return hasFilters(this.#kernel, index, this.programsFor(role));
+  }
 
-  /** Has an effect only if the data path was opened with symbols, like the methods for peers. */
-  readonly shortcut: ShortcutControl;
+  /** Lets the programs take a link's packets, or ends that. Routes and leases follow after `Terms.revoke`. */
+  setLink(index: number, link: CachedLink | undefined): void {
+    const key = new Uint8Array(Uint32Array.of(index).buffer);
+    if (link === undefined) this.#map("links").delete(key);
+    else this.#map("links").set(key, encodeLink(link));
+  }
+
+  /** Adds both directions, or neither. `id` is a 32-bit number. Fails with errno E2BIG if the map is full. */
+  insert(id: number, { original, reply }: Connection): void {
+    const flows = this.#map(`connections${original.source.family}`);
+    const [originalKey, replyKey] = [encodeKey(original), encodeKey(reply)];
+    flows.set(originalKey, encodeEntry(id, false, originalKey, invertTuple(reply)));
+    try {
+      flows.set(replyKey, encodeEntry(id, true, replyKey, invertTuple(original)));
+    } catch (error) {
+      flows.delete(originalKey);
+      throw error;
+    }
+  }
+
+  /** Deletes both directions and returns their final state. */
+  delete(connection: Connection): FlowEntry[] {
+    const { original, reply } = connection;
+    const entries = this.lookup(connection);
+    for (const tuple of [original, reply]) this.#map(`connections${tuple.source.family}`).delete(encodeKey(tuple));
+    return entries;
+  }
+
+  lookup({ original, reply }: Connection): FlowEntry[] {
+    return [original, reply].flatMap((tuple) => {
+      const entry = this.#map(`connections${tuple.source.family}`).get(encodeKey(tuple));
+      return entry === undefined ? [] : decodeEntry(entry);
+    });
+  }
+
+  entries(): FlowEntry[] {
+    return FAMILIES.flatMap((family) => {
+      const { values, count } = this.#map(`connections${family}`).dump();
+      return Array.from({ length: count }, (_, index) => decodeEntry(values.subarray(index * ENTRY.bytes)));
+    });
+  }
+
   /** Adds both directions of the tunnel to a peer, or neither. They are cached only on an attached uplink. */
-  insertPeer(mac: Mac): void;
-  deletePeer(mac: Mac): void;
-  /** Returns the traffic that bypassed the VXLAN driver since the insertion. */
-  readPeer(mac: Mac): FlowCacheTraffic;
+  insertPeer(mac: Mac): void {
+    const peers = this.#map("peers");
+    const entry = encodePeer(readPortRange(this.#kernel) ?? DEFAULT_PORT_RANGE);
+    try {
+      for (const key of encodePeerKeys(mac)) peers.set(key, entry);
+    } catch (error) {
+      this.deletePeer(mac);
+      throw error;
+    }
+  }
 
-  /** Resolves when events are queued, or on {@link close}. Uses no timer. */
-  waitForEvents(): Promise<void>;
-  /** Dequeues at most `max` events. A full queue drops new events; {@link FlowEntry.ended} is never lost. */
-  takeEvents(max: number): FlowEvent[];
+  deletePeer(mac: Mac): void {
+    for (const key of encodePeerKeys(mac)) this.#map("peers").delete(key);
+  }
 
-  /** Ends all leases, including those of packets that are still on their way through netfilter. */
-  revoke(): void;
-  /** Lets the programs grant leases that end within `ms` from now. No packet is cached before the first call. */
-  renew(ms: number): void;
-  /** Stops caching and releases the descriptors. Filters stay until they are detached. */
-  close(): void;
-}
+  /** Returns the traffic that has bypassed the VXLAN driver since the insertion. */
+  readPeer(mac: Mac): FlowCacheTraffic {
+    const read = (key: Uint8Array) => decodeCounts(this.#map("peers").get(key) ?? new Uint8Array(PEER.bytes));
+    const [sentKey, receivedKey] = encodePeerKeys(mac);
+    const [sent, received] = [read(sentKey), read(receivedKey)];
+    return {
+      sentPackets: sent.packets,
+      sentBytes: sent.bytes,
+      receivedPackets: received.packets,
+      receivedBytes: received.bytes,
+    };
+  }
 
-/** The filters and connections that a previous run left in a network namespace. */
-export interface Leftovers {
-  /** Indexes of the links that have our filters. */
-  readonly links: readonly number[];
-  readonly connections: readonly (Connection & { readonly wasReset: boolean })[];
-}
+  /** Resolves when events are queued, or on {@link close}. */
+  waitForEvents(): Promise<void> {
+    return this.#events.wait();
+  }
 
-/** The entry points for one network namespace. */
-export interface FlowKernel {
-  /** Loads the watch program. The other programs and the flow maps are created on first use. */
-  open(symbols?: Symbols): Datapath;
-  /** Returns the indexes of the links that have our filters. Changes nothing. */
-  findLinks(): number[];
-  /** Finds the filters of a previous run, stops their caching and reads their maps. Loads no program. */
-  recover(): Leftovers;
-  /** Like {@link Datapath.detach}, for the links of {@link Leftovers}. Release the connections first. */
-  detach(link: number): void;
-  /** Sends real traffic through the cache in temporary namespaces. Resolves to the reason if that fails. */
-  trial(): Promise<string | undefined>;
-  /** Finds the kernel functions of the shortcut, and runs a trial with them. Rejects if the shortcut cannot work. */
-  prepareShortcut(): Promise<Symbols>;
+  /** A full queue drops new events, but {@link FlowEntry.ended} is never lost. */
+  takeEvents(max: number): FlowEvent[] {
+    return this.#events.take(max, decodeEvent);
+  }
+
+  /** Releases the descriptors. Attached programs keep their maps. */
+  close(): void {
+    this.#open.dispose();
+  }
+
+  #map(name: MapName): BpfMap {
+    if (this.#open.disposed) throw new Error("the flow cache is closed");
+    return this.#maps.getOrInsertComputed(name, () =>
+      this.#open.adopt(BpfMap.create(MAPS[name]), (map) => map.close()),
+    );
+  }
+
+  #load(name: string, instructions: Uint8Array): LoadedProgram {
+    const descriptor = this.#open.adopt(
+      loadProgram({ name, hook: "traffic", instructions, license: LICENSE }),
+      closeProgram,
+    );
+    return { name, descriptor, id: programInfo(descriptor).id };
+  }
 }

@@ -1,16 +1,25 @@
 import type { Field } from "../../../kernel/bpf/struct.ts";
+import type { Tuple } from "../../../kernel/conntrack/linux.ts";
 import type { Mac } from "../../../kernel/kernel.ts";
 import { macBytes } from "../../../kernel/links/link.ts";
 import type { PortRange } from "../../../kernel/sockets/port-range.ts";
-import { type Family, ipBytes, ipFromBytes } from "../../../lib/address.ts";
+import {
+  addressBits,
+  FAMILIES,
+  type Family,
+  ipBytes,
+  ipFromBytes,
+  networkPrefix,
+  type Prefix,
+} from "../../../lib/address.ts";
 import { equalBytes } from "../../../lib/formats/bytes.ts";
-import type { EndReason, FlowEntry, FlowEvent, Tuple } from "./datapath.ts";
 import { defineKey } from "./headers.ts";
-import { defineEvent, definePeerKey, END, ENTRY, EVENT_ENDED, LEASE, PEER } from "./layout.ts";
+import { defineEvent, definePeerKey, END, ENTRY, EVENT, KIND, LEASE, LINK, PEER } from "./layout.ts";
+import type { CachedLink, EndReason, FlowEntry, FlowEvent } from "./model.ts";
 
 const KEY = { 4: defineKey(4), 6: defineKey(6) } as const;
 const PEER_KEY = definePeerKey();
-const EVENT = defineEvent();
+const RECORD = defineEvent();
 const END_REASONS = new Map(Object.entries(END).map(([reason, code]) => [code as number, reason as EndReason]));
 
 const viewOf = (bytes: Uint8Array) => new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -62,22 +71,13 @@ function computeChecksumDelta(before: Uint8Array, after: Uint8Array): number {
   return (sum(after) + 0xffff - (sum(before) % 0xffff)) % 0xffff;
 }
 
-/** The current generation and time, which decide whether a lease is valid. */
-export interface LeaseClock {
-  readonly generation: number;
-  readonly nowNs: bigint;
-}
-
-export function decodeEntry(entry: Uint8Array, { generation, nowNs }: LeaseClock): FlowEntry {
+export function decodeEntry(entry: Uint8Array): FlowEntry {
   const view = viewOf(entry);
-  const ended = END_REASONS.get(view.getUint16(ENTRY.ended.offset, true));
-  const isCurrent = view.getUint32(ENTRY.generation.offset, true) === generation;
   return {
     id: view.getUint32(ENTRY.id.offset, true),
     isReply: view.getUint16(ENTRY.isReply.offset, true) !== 0,
     ...decodeCounts(entry),
-    isLeased: ended === undefined && isCurrent && view.getBigUint64(ENTRY.until.offset, true) > nowNs,
-    ended,
+    ended: END_REASONS.get(view.getUint32(ENTRY.ended.offset, true)),
   };
 }
 
@@ -107,8 +107,29 @@ export function decodeLeavingTuple(family: Family, entry: Uint8Array): Tuple {
 export function decodeEvent(record: Uint8Array): FlowEvent {
   const view = viewOf(record);
   const read = ({ offset }: Field) => view.getUint32(offset, true);
-  const [kind, subject, detail] = [read(EVENT.kind), read(EVENT.subject), read(EVENT.detail)];
-  if (kind === EVENT_ENDED) return { kind: "ended", id: subject, reason: END_REASONS.get(detail) ?? "closing" };
-  const tuple = decodeKey(kind === 4 ? 4 : 6, record.subarray(EVENT.bytes));
-  return { kind: "candidate", tuple, tunnel: subject, from: detail };
+  const [kind, subject, detail] = [read(RECORD.kind), read(RECORD.subject), read(RECORD.detail)];
+  if (kind === EVENT.ended) return { kind: "ended", id: subject, reason: END_REASONS.get(detail) ?? "closing" };
+  const tuple = decodeKey(read(RECORD.family) === 4 ? 4 : 6, record.subarray(RECORD.bytes));
+  return kind === EVENT.busy ? { kind: "busy", tuple, isSenderLocal: subject !== 0 } : { kind: "learned", tuple };
+}
+
+export function encodeLink({ role, bridge, bridgeMac, containerMac = bridgeMac, ...network }: CachedLink): Uint8Array {
+  const entry = new Uint8Array(LINK.bytes);
+  viewOf(entry).setUint16(LINK.kind.offset, KIND[role], true);
+  viewOf(entry).setUint32(LINK.bridge.offset, bridge, true);
+  entry[LINK.isJudged.offset] = Number(network.guard?.bridgeNetfilter === true);
+  entry[LINK.allowsLeases.offset] = Number(network.allowsLeases === true);
+  if (role !== "wireguard") entry.set([...macBytes(containerMac), ...macBytes(bridgeMac)], LINK.macs.offset);
+  for (const family of FAMILIES) {
+    const range = network.ranges?.find(({ ip }) => ip.family === family);
+    entry.set(encodeRange(family, range), LINK[`range${family}`].offset);
+  }
+  return entry;
+}
+
+/** Without a range, the address has bits outside its mask, so that nothing matches. */
+function encodeRange(family: Family, range: Prefix | undefined): number[] {
+  const all = (1n << BigInt(addressBits(family))) - 1n;
+  const values = range === undefined ? [all, 0n] : [networkPrefix(range).ip.value, all ^ (all >> BigInt(range.length))];
+  return values.flatMap((value) => [...ipBytes({ family, value })]);
 }

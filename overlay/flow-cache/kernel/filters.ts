@@ -29,7 +29,7 @@ export interface LoadedProgram {
   readonly id: number;
 }
 
-export type LinkPrograms = Partial<Readonly<Record<Direction, LoadedProgram>>>;
+export type LinkPrograms = Readonly<Record<Direction, LoadedProgram>>;
 
 const isOurs = ({ owner }: Filter): boolean => owner === "flowCache";
 const mayRunAfterOurs = (filter: Filter): boolean => !isOurs(filter) && filter.priority === PRIORITY;
@@ -47,9 +47,8 @@ export function attachFilters(kernel: Kernel, link: LinkId, programs: LinkProgra
     detachTcxPrograms(kernel, link);
     const handle = filters.find(isOurs)?.handle ?? (qdisc === undefined ? HANDLE.ownQdisc : HANDLE.foreignQdisc);
     // The learn program goes first, so that every noted packet loses its token again.
-    const writes = DIRECTIONS.toReversed().flatMap((direction) => {
-      const program = programs[direction];
-      return program === undefined ? [] : { direction, priority: PRIORITY, handle, program };
+    const writes = DIRECTIONS.toReversed().map((direction) => {
+      return { direction, priority: PRIORITY, handle, program: programs[direction] };
     });
     try {
       putFilters(socket, link, writes);
@@ -76,11 +75,6 @@ export function hasForeignTrafficControl(kernel: Kernel, link: LinkId): boolean 
     const root = findQdisc(socket, link, "root")?.kind ?? "noqueue";
     return root !== "noqueue" || listAllFilters(socket, link).some(({ owner }) => owner === undefined);
   });
-}
-
-/** Returns true if the link's programs are tc filters. Before Linux 6.6, removing them drops packets for a moment. */
-export function usesQdisc(kernel: Kernel, index: number): boolean {
-  return withRouteSocket(kernel, (socket) => listAllFilters(socket, identify(index)).some(isOurs));
 }
 
 export function detachFilters(kernel: Kernel, index: number): void {

@@ -8,13 +8,17 @@ export function toNetwork16(value: number): number {
 
 export const ETHER_TYPE = { 4: toNetwork16(0x0800), 6: toNetwork16(0x86dd) } as const;
 export const PROTOCOL = { tcp: 6, udp: 17 } as const;
+export const ICMP_PROTOCOL = { 4: 1, 6: 58 } as const;
 export const TCP_FLAG = { fin: 0x01, syn: 0x02, rst: 0x04, ack: 0x10 } as const;
+/** Replace the TCP flags of a packet that belongs to a flow without having its headers. */
+export const RELATED = { fragment: 0x100, error: 0x200 } as const;
 export const ECN = { mask: 3, notCapable: 0, capable0: 2, congested: 3 } as const;
 export const DSCP_MASK = 0xfc;
 /** Version 4 and a header of five words, which means no options. */
 export const PLAIN_IPV4 = 0x45;
 /** The More Fragments flag and the fragment offset. */
 export const FRAGMENT_MASK = toNetwork16(0x3fff);
+export const DONT_FRAGMENT = toNetwork16(0x4000);
 /** The first word of a VXLAN header that has a VNI and no extension (RFC 7348 section 5). */
 export const PLAIN_VXLAN = 0x08;
 
@@ -36,13 +40,13 @@ const defineTcp = (offset: number) =>
     offset,
   );
 
-/** The headers of a frame that starts at `offset` in the packet. */
+/** The headers of a frame that starts at `offset` in the packet. A negative offset omits the Ethernet header. */
 export function defineFrame(family: Family, offset: number) {
   const ethernet = defineEthernet(offset);
   const ip = family === 4 ? defineIpv4(end(ethernet)) : defineIpv6(end(ethernet));
   /** Meaningful only for IPv4. */
   const ipv4 = defineIpv4(end(ethernet));
-  return { family, ethernet, ip, ipv4, udp: defineUdp(end(ip)), tcp: defineTcp(end(ip)) };
+  return { family, hasEthernet: offset >= 0, ethernet, ip, ipv4, udp: defineUdp(end(ip)), tcp: defineTcp(end(ip)) };
 }
 
 export type Frame = ReturnType<typeof defineFrame>;
@@ -59,9 +63,15 @@ export const OUTER_PORT = slice(OUTER.udp.ports, 2, 2);
 export const VXLAN = defineStruct({ flags: 4, vni: 4 }, end(OUTER.udp));
 export const ENCAPSULATION = span(OUTER.ethernet, VXLAN);
 
-/** A program sees plain frames on a veth or VXLAN link, and encapsulated frames on the uplink. */
-export type Side = "plain" | "wire";
+/** A program sees plain frames on a veth or VXLAN link, encapsulated ones on the uplink, and raw packets on WireGuard. */
+export type Side = "plain" | "wire" | "raw";
 
 export function frameOffset(side: Side): number {
-  return side === "wire" ? ENCAPSULATION.bytes : 0;
+  return { plain: 0, wire: ENCAPSULATION.bytes, raw: -OUTER.ethernet.bytes }[side];
+}
+
+/** Splits a pair of addresses, ports or MAC addresses. */
+export function splitEnds(pair: Field): readonly [first: Field, second: Field] {
+  const bytes = pair.bytes / 2;
+  return [slice(pair, 0, bytes), slice(pair, bytes, bytes)];
 }

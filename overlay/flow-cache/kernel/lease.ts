@@ -1,18 +1,18 @@
 import type { Register } from "../../../kernel/bpf/assembler.ts";
 import { type Operand, slice, span } from "../../../kernel/bpf/struct.ts";
 import { type Frame, OUTER, type Side } from "./headers.ts";
-import { CONTROL, defineDeparture, LEASE, NOTE, STAGE, TOKEN_FLAG } from "./layout.ts";
+import { CONTROL, defineDeparture, KIND, LEASE, NOTE, SHORT_DEPARTURE_BYTES, STAGE, TOKEN_FLAG } from "./layout.ts";
 import { arrivalSlot, loadFingerprint } from "./parse.ts";
 import { inEntry, inNote, inPacket, LOCAL, onStack, PASS, type Program, R, SKB } from "./program.ts";
 
 // The life of a lease: a packet is noted, the kernel forwards it, a learn program grants the lease, and later packets
-// read it. Connections and peers share this code.
+// read it. Connections and peers share this code, and edges use the notes.
 
 const DEPARTURE = defineDeparture(LEASE.departure.offset);
 
 export interface NoteOptions {
   readonly stage: keyof typeof STAGE;
-  /** The key of the entry that gets the lease. */
+  /** The packet's tuple, or the key of its peer. */
   readonly key: Operand;
   readonly arrival: readonly Operand[];
 }
@@ -59,7 +59,7 @@ export function requireNotedPacket(p: Program, frame: Frame): void {
 }
 
 /** Lets the entry repeat the way of the noted packet. This is the writer of the sequence lock. */
-export function grantLease(p: Program, { ethernet }: Frame): void {
+export function grantLease(p: Program, { hasEthernet, ethernet }: Frame, kind: keyof typeof KIND): void {
   // If another CPU is writing, give up.
   p.get("r2", inEntry(LEASE.sequence)).compute("and", "r2", ~1);
   p.move("r0", "r2").move("r1", "r2").compute("add", "r1", 1);
@@ -68,7 +68,7 @@ export function grantLease(p: Program, { ethernet }: Frame): void {
   p.block((done) => {
     p.block((expired) => {
       p.jumpIfDifferent(inNote(NOTE.generation), inEntry(LEASE.generation), expired);
-      p.call("ktime_get_coarse_ns").get("r1", inEntry(LEASE.until)).jumpIf("r0", ">=", "r1", expired);
+      p.requireBefore(inEntry(LEASE.until), expired);
       p.get("r0", inNote(NOTE.segment)).get("r1", inEntry(LEASE.maxSegment)).jumpIf("r0", "<=", "r1", done);
       p.put(inEntry(LEASE.maxSegment), "r0").jump(done);
     });
@@ -78,7 +78,8 @@ export function grantLease(p: Program, { ethernet }: Frame): void {
   });
   p.copy(inEntry(LEASE.arrival), inNote(NOTE.arrival), 8);
   p.copy(inEntry(DEPARTURE.link), SKB.link).copy(inEntry(DEPARTURE.priority), SKB.priority);
-  p.copy(inEntry(DEPARTURE.headers), inPacket(span(OUTER.ethernet, ethernet)), 8);
+  p.put(inEntry(DEPARTURE.kind), KIND[kind]);
+  if (hasEthernet) p.copy(inEntry(DEPARTURE.headers), inPacket(span(OUTER.ethernet, ethernet)), 8);
   p.move("r1", 1).fetchAndAdd(R.entry, LEASE.sequence.offset, "r1");
 }
 
@@ -96,7 +97,6 @@ export interface ReadOptions {
 /** Copies the departure to the stack if the lease covers this packet. This is the reader of the sequence lock. */
 export function readLease(p: Program, { departure, arrival, miss, requireTerms }: ReadOptions): void {
   const sequence = "r5";
-  p.call("ktime_get_coarse_ns").put(onStack(LOCAL.now), "r0");
   loadSequence(p, sequence);
   p.move("r0", sequence).compute("and", "r0", 1).jumpIf("r0", "!=", 0, miss);
   arrival.forEach((word, index) => {
@@ -106,7 +106,7 @@ export function readLease(p: Program, { departure, arrival, miss, requireTerms }
   p.loadControl(TERMS.control).jumpIfDifferent(inEntry(LEASE.generation), [TERMS.control, CONTROL.generation], miss);
   p.get(TERMS.now, onStack(LOCAL.now)).get(TERMS.until, inEntry(LEASE.until));
   requireTerms();
-  const linkAndMacs = slice(LEASE.departure, 0, 24);
+  const linkAndMacs = slice(LEASE.departure, 0, SHORT_DEPARTURE_BYTES);
   p.copy(onStack(LOCAL.departure), inEntry(departure === "wire" ? LEASE.departure : linkAndMacs), 8);
   loadSequence(p, "r0");
   p.jumpIf("r0", "!=", sequence, miss);

@@ -2,7 +2,7 @@ import type { Register } from "../../../kernel/bpf/assembler.ts";
 import { type Operand, slice } from "../../../kernel/bpf/struct.ts";
 import { requireIpChecksum, requireOuterUdpChecksum, requireUnchangedEcn } from "./checks.ts";
 import { defineFrame, type Frame, OUTER, OUTER_SOURCE_PORT, type Side } from "./headers.ts";
-import { LEASE, NOTE, PEER, STAGE, TOKEN_FLAG, UNPACKED } from "./layout.ts";
+import { CONTROL, LEASE, NOTE, PEER, STAGE, TOKEN_FLAG, UNPACKED } from "./layout.ts";
 import { grantLease, notePacket, readLease, requireNotedPacket, TERMS } from "./lease.ts";
 import { forEachFamily, listHeaderWords } from "./parse.ts";
 import {
@@ -18,17 +18,16 @@ import {
   R,
   SKB,
 } from "./program.ts";
-import { addRoom, countPacket, decapsulate, depart, redirect, writeHeaders } from "./rewrite.ts";
-import { SHORTCUT_TERMS } from "./shortcut/layout.ts";
+import { addRoom, countPacket, decapsulate, redirect, writeHeaders } from "./rewrite.ts";
 
-// A peer's entries replace the work between the VXLAN link and the uplink, for packets that have no entry of their own.
+// A peer's entries replace the work between the VXLAN link and the uplink.
 
 const DSCP = slice(LOCAL.dscpAndTtl, 1, 1);
 
 /** Finds the entry of the peer that sends or receives this frame. */
 function findPeer(p: Program, { ethernet }: Frame, direction: "sent" | "received"): void {
   const { mac, isReceived } = LOCAL_PEER;
-  p.loadControl("r1", "terms").require(["r1", SHORTCUT_TERMS.pausesPeers], 0).require(SKB.mark, 0);
+  p.loadControl("r1").require(["r1", CONTROL.pausesPeers], 0).require(SKB.mark, 0);
   p.copy(onStack(mac), inPacket(slice(ethernet.macs, direction === "sent" ? 0 : mac.bytes, mac.bytes)));
   p.put(onStack(isReceived), Number(direction === "received"));
   p.lookUp(R.entry, "peers", onStack(LOCAL_PEER));
@@ -55,7 +54,9 @@ export function encapsulate(p: Program, frame: Frame, miss: string): void {
   p.get("r1", inEntry(PEER.portCount));
   selectPort(p, onStack(LOCAL.portHash), "r1");
   p.put(inPacket(OUTER_SOURCE_PORT), "r0");
-  depart(p);
+  countPacket(p);
+  p.copy(SKB.priority, onStack(LOCAL_DEPARTURE.priority));
+  redirect(p, onStack(LOCAL_DEPARTURE.link), "egress");
 }
 
 /** The kernel's udp_flow_src_port is repeated, so that a connection takes one route through the underlay both ways. */
@@ -111,9 +112,9 @@ export function receiveFromPeer(
       decapsulate(p, family, PASS, gsoDecapFlag);
       writeHeaders(p, "plain", family);
       countPacket(p);
-      p.copy(SKB.priority, onStack(LOCAL_DEPARTURE.priority));
+      p.copy(SKB.priority, onStack(LOCAL_DEPARTURE.priority)).copy(onStack(LOCAL.from), onStack(LOCAL_DEPARTURE.link));
       p.attempt(() => deliver(defineFrame(family, 0)));
-      redirect(p, onStack(LOCAL_DEPARTURE.link), "ingress", UNPACKED);
+      redirect(p, onStack(LOCAL.from), "ingress", UNPACKED);
     });
     notePacket(p, frame, { stage: "fromPeer", key: onStack(LOCAL_PEER), arrival });
   });
@@ -140,7 +141,6 @@ export function learnFromPeer(p: Program): void {
     const token = R.entry;
     p.put(findQueueFlag(p), 0);
     p.get(token, SKB.tcIndex).jumpIf(token, "<", TOKEN_FLAG, PASS);
-    // The note of a connection must survive until its packet reaches the container.
     p.findNote(token).require(inNote(NOTE.stage), STAGE.fromPeer);
     p.put(inNote(NOTE.token), 0).move("r0", 0).put(SKB.tcIndex, "r0");
     p.require(SKB.mark, 0);
@@ -154,7 +154,7 @@ export function learnPeer(p: Program, side: Side): void {
     requireNotedPacket(p, frame);
     p.lookUp(R.entry, "peers", inNote(NOTE.key));
     if (side === "wire") learnPortCount(p);
-    grantLease(p, frame);
+    grantLease(p, frame, "vxlan");
     p.jump(PASS);
   });
   p.jump(PASS);

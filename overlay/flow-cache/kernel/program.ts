@@ -3,12 +3,13 @@ import { defineStruct, type Field, type Operand, StructAssembler, split } from "
 import type { Family } from "../../../lib/address.ts";
 import { defineKey } from "./headers.ts";
 import {
+  CONTROL,
   defineDeparture,
   defineEvent,
   definePeerKey,
   END,
   ENTRY,
-  EVENT_ENDED,
+  EVENT,
   MAX_KEY_BYTES,
   type MapDescriptors,
   type MapName,
@@ -38,7 +39,7 @@ export const SKB = {
 } as const;
 
 const LOCAL_SIZES = {
-  /** An event directly precedes the key, so that a candidate needs no copy. */
+  /** An event directly precedes the key, so that sending both needs no copy. */
   event: defineEvent().bytes,
   key: MAX_KEY_BYTES,
   departure: defineDeparture(0).bytes,
@@ -47,12 +48,19 @@ const LOCAL_SIZES = {
   length: 4,
   /** The length of the largest IP packet after segmentation. */
   segment: 4,
-  /** The FIN, SYN, RST and ACK flags. A UDP datagram counts as an ACK. */
+  /** The FIN, SYN, RST and ACK flags, or a value of `RELATED`. A UDP datagram counts as an ACK. */
   flags: 4,
   trafficClass: 4,
   dscpAndTtl: 4,
   /** The key for an array lookup. */
   index: 4,
+  /** The link on which a plain or raw packet has arrived, and the one on which it leaves. */
+  from: 4,
+  to: 4,
+  /** The size that the route's MTU must admit. */
+  demand: 4,
+  /** The bits of the packet's mark that belong to the flow cache. */
+  verdict: 4,
   outerId: 8,
   peer: definePeerKey().bytes,
   portHash: 8,
@@ -139,12 +147,39 @@ export class Program extends StructAssembler {
     return this.get(R.packet, SKB.data).requireData(field, otherwise);
   }
 
-  /** Loads the address of the control block, or of the shortcut's terms. */
-  loadControl(dst: Register, map: "control" | "terms" = "control"): this {
-    return this.mapValue(dst, this.#maps(map));
+  /** Loads the address of the control block. */
+  loadControl(dst: Register): this {
+    return this.mapValue(dst, this.#maps("control"));
   }
 
-  /** Adds an element, or replaces it. The helper's failure is ignored. */
+  /** Jumps unless the agent lets the programs learn and start flows. Leaves the control block in r2. */
+  requireOpenTerms(otherwise = PASS): this {
+    this.loadControl("r2").get("r0", ["r2", CONTROL.ruleset]).jumpIf("r0", "==", 0, otherwise);
+    return this.requireBefore(["r2", CONTROL.deadline], otherwise);
+  }
+
+  /** Jumps if the time has come. Overwrites r0 and r1. */
+  requireBefore(time: Operand, otherwise = PASS): this {
+    return this.get("r1", time).get("r0", onStack(LOCAL.now)).jumpIf("r0", ">=", "r1", otherwise);
+  }
+
+  /** Loads the entry of a link whose packets the programs may take. */
+  findLink(link: Operand, otherwise = PASS): this {
+    return this.copy(onStack(LOCAL.index), link).lookUp(R.entry, "links", onStack(LOCAL.index), otherwise);
+  }
+
+  /** Jumps for all packets but a random one in `rate`, which must be a power of two. */
+  requireSample(rate: number, otherwise = PASS): this {
+    return this.call("get_prandom_u32")
+      .compute("and", "r0", rate - 1)
+      .jumpIf("r0", "!=", 0, otherwise);
+  }
+
+  delete(map: MapName, key: Operand): this {
+    return this.address("r2", key).map("r1", this.#maps(map)).call("map_delete_elem");
+  }
+
+  /** Adds an element, or replaces it. Leaves 0 in r0 on success. */
   update(map: MapName, key: Operand, value: Operand, mode: keyof typeof UPDATE_MODE): this {
     this.address("r2", key).address("r3", value).map("r1", this.#maps(map));
     return this.move("r4", UPDATE_MODE[mode]).call("map_update_elem");
@@ -183,20 +218,18 @@ export class Program extends StructAssembler {
     return this.selectNote(token).get("r0", inNote(NOTE.token)).jumpIf("r0", "!=", token, PASS);
   }
 
-  /** Sends the event on the stack, followed by `keyBytes` of the key, to the agent. */
-  sendEvent(keyBytes = 0): this {
-    this.put(onStack(LOCAL_EVENT.unused), 0);
+  /** Sends the event on the stack to the agent, with a family also the key. Leaves 0 in r0 on success. */
+  sendEvent(kind: keyof typeof EVENT, family?: Family): this {
+    this.put(onStack(LOCAL_EVENT.kind), EVENT[kind]).put(onStack(LOCAL_EVENT.family), family ?? 0);
     this.map("r1", this.#maps("events")).address("r2", onStack(LOCAL_EVENT));
-    return this.move("r3", LOCAL_EVENT.bytes + keyBytes)
-      .move("r4", 0)
-      .call("ringbuf_output");
+    this.move("r3", LOCAL_EVENT.bytes + (family === undefined ? 0 : localKey(family).bytes));
+    return this.move("r4", 0).call("ringbuf_output");
   }
 
   /** Stops caching the entry and reports that. */
   endEntry(reason: keyof typeof END): this {
-    this.put(inEntry(ENTRY.ended), END[reason]);
-    this.put(onStack(LOCAL_EVENT.kind), EVENT_ENDED).put(onStack(LOCAL_EVENT.detail), END[reason]);
-    return this.copy(onStack(LOCAL_EVENT.subject), inEntry(ENTRY.id)).sendEvent();
+    this.put(inEntry(ENTRY.ended), END[reason]).put(onStack(LOCAL_EVENT.detail), END[reason]);
+    return this.copy(onStack(LOCAL_EVENT.subject), inEntry(ENTRY.id)).sendEvent("ended");
   }
 
   /** Adds the words of a field, which starts at an even offset of the packet, to `sum`. Overwrites only r0. */

@@ -1,4 +1,4 @@
-import { type Operand, slice } from "../../../kernel/bpf/struct.ts";
+import { type Field, type Operand, slice } from "../../../kernel/bpf/struct.ts";
 import type { Direction } from "../../../kernel/links/clsact.ts";
 import type { Family } from "../../../lib/address.ts";
 import {
@@ -69,15 +69,15 @@ export function decapsulate(p: Program, family: Family, otherwise: string, gsoFl
   p.move("r1", R.skb).move("r2", BPF_CSUM_LEVEL_DEC).call("csum_level");
 }
 
-/** Like {@link writeHeaders}, but also applies a connection's NAT and the TTL step. */
-export function rewritePacket(p: Program, departure: Side, family: Family): void {
-  const frame = defineFrame(family, frameOffset(departure));
-  p.block((done) => {
-    p.require(inEntry(ENTRY.isTranslated), 1, done);
-    translate(p, frame);
-  });
-  writeHeaders(p, departure, family);
-  decrementTtl(p, frame, inEntry(ENTRY.addressDelta));
+/** Turns a raw packet into a frame without MAC addresses, and returns the frame. */
+export function ensureEthernet(p: Program, { hasEthernet, family }: Frame): Frame {
+  const frame = defineFrame(family, 0);
+  if (hasEthernet) return frame;
+  p.move("r1", R.skb).move("r2", frame.ethernet.bytes).move("r3", 0).call("skb_change_head");
+  p.block((done) => p.jumpIf("r0", "==", 0, done).move("r0", TC_ACT_SHOT).exit());
+  reloadPacket(p, frame.ip);
+  p.put(inPacket(frame.ethernet.type), ETHER_TYPE[family]);
+  return frame;
 }
 
 /** `addressDelta` is the change of the checksum by a translation of the addresses. */
@@ -101,9 +101,9 @@ export function decrementTtl(p: Program, frame: Frame, addressDelta?: Operand): 
 }
 
 /** Reloads the packet, which must have been resized for `departure`, and writes the headers before the inner IP header. */
-export function writeHeaders(p: Program, departure: Side, family: Family): void {
+export function writeHeaders(p: Program, departure: Exclude<Side, "raw">, family: Family): void {
   const frame = defineFrame(family, frameOffset(departure));
-  reloadPacket(p, frame);
+  reloadPacket(p, frame.ip);
   if (departure === "plain") {
     p.copy(inPacket(frame.ethernet.macs), onStack(slice(LOCAL_DEPARTURE.headers, 0, frame.ethernet.macs.bytes)), 8);
   } else {
@@ -115,15 +115,15 @@ export function writeHeaders(p: Program, departure: Side, family: Family): void 
 }
 
 /** The headers were linear before, so the check is only for the verifier. A half-rewritten packet must not continue. */
-function reloadPacket(p: Program, { udp }: Frame): void {
+function reloadPacket(p: Program, header: Field): void {
   p.block((loaded) => {
-    p.block((missing) => p.loadPacket(udp, missing).jump(loaded));
+    p.block((missing) => p.loadPacket(header, missing).jump(loaded));
     p.move("r0", TC_ACT_SHOT).exit();
   });
 }
 
 /** Only the helper knows whether the transport checksum is finished or left to the device (CHECKSUM_PARTIAL). */
-function translate(p: Program, frame: Frame): void {
+export function translate(p: Program, frame: Frame): void {
   const { family, ip, tcp, udp } = frame;
   const updateChecksum = (offset: number, flags: number): void => {
     for (const [delta, scope] of [
@@ -143,7 +143,7 @@ function translate(p: Program, frame: Frame): void {
     updateChecksum(udp.checksum.offset, BPF_F_MARK_MANGLED_0);
   });
   const translated = defineKey(family, ENTRY.translated.offset);
-  reloadPacket(p, frame);
+  reloadPacket(p, udp);
   p.copy(inPacket(ip.addresses), inEntry(translated.addresses), 8).copy(inPacket(udp.ports), inEntry(translated.ports));
 }
 
@@ -170,14 +170,7 @@ export function countPacket(p: Program): void {
   p.get("r0", onStack(LOCAL.length)).atomicAdd(R.entry, LEASE.byteCount.offset, "r0");
 }
 
-/** Counts the packet and sends it to the link of its lease. */
-export function depart(p: Program): void {
-  countPacket(p);
-  p.copy(SKB.priority, onStack(LOCAL_DEPARTURE.priority));
-  redirect(p, onStack(LOCAL_DEPARTURE.link), "egress");
-}
-
-/** Sends the packet to a link, where qdiscs, filters and captures still see it. */
+/** Sends the packet to a link, where qdiscs, filters and captures still see it. WireGuard gets no Ethernet header. */
 export function redirect(p: Program, link: Operand, direction: Direction, tcIndex = 0): void {
   // A token that came with the packet must not pass for netfilter's verdict.
   p.move("r0", tcIndex).put(SKB.tcIndex, "r0");

@@ -1,153 +1,83 @@
-import { requireIpChecksum, requireOuterUdpChecksum, requireUnchangedEcn } from "./checks.ts";
-import type { LinkRole } from "./datapath.ts";
-import { type Frame, OUTER, type Side, TCP_FLAG } from "./headers.ts";
-import { CONTROL, ENTRY, HANDED_OVER, type MapDescriptors, UNPACKED } from "./layout.ts";
-import { notePacket, readLease, TERMS } from "./lease.ts";
+import { slice } from "../../../kernel/bpf/struct.ts";
+import { takeConnection } from "./connection.ts";
+import { admitPacket } from "./edges/flows.ts";
+import { parseRelated } from "./edges/related.ts";
+import { findRoute } from "./edges/route.ts";
+import { defineFrame, type Frame, RELATED } from "./headers.ts";
+import { KIND, type MapDescriptors, UNPACKED } from "./layout.ts";
+import { notePacket } from "./lease.ts";
+import type { End, LinkRole } from "./model.ts";
 import { forEachFamily, listArrivalWords } from "./parse.ts";
-import { learnFromPeer, receiveFromPeer } from "./peer.ts";
-import { inEntry, LOCAL, LOCAL_DEPARTURE, localKey, onStack, PASS, Program, R, SKB } from "./program.ts";
-import { addRoom, decapsulate, depart, rewritePacket } from "./rewrite.ts";
-import { takeShortcut } from "./shortcut/forward.ts";
-import { learnFromOtherFrame } from "./shortcut/stations.ts";
-import type { Symbols } from "./shortcut/symbols.ts";
-
-/** The cache forwards an RST for this long after the lease. The agent releases an idle connection sooner. */
-const RESET_GRACE_NS = 30_000_000_000n;
+import { encapsulate, learnFromPeer, receiveFromPeer } from "./peer.ts";
+import { inPacket, LOCAL, LOCAL_DEPARTURE, localKey, onStack, PASS, Program, SKB } from "./program.ts";
+import { decrementTtl, ensureEthernet, redirect } from "./rewrite.ts";
+import type { RulesetSymbols } from "./ruleset-symbols.ts";
 
 export interface TakeOptions {
   /** Replaces BPF_F_ADJ_ROOM_DECAP_L4_UDP. With an undefined flag, any kernel behaves like one that lacks it. */
   readonly gsoDecapFlag?: bigint;
-  /** Includes the code for peers and for the shortcut. */
-  readonly symbols?: Symbols | undefined;
+  readonly symbols?: RulesetSymbols | undefined;
 }
 
 /**
- * The program for the ingress of a link. It forwards a packet itself if the packet's entry has a lease, and otherwise
- * notes the packet for the learn program and leaves it to the kernel. A packet without an entry may take the shortcut.
+ * The program for the ingress of a link. It forwards a packet that an edge admits or whose connection has a lease.
+ * It notes any other packet for the learn program, and leaves it to the kernel.
  */
-export function assembleTake(maps: MapDescriptors, role: LinkRole, options: TakeOptions): Uint8Array {
-  const { gsoDecapFlag, symbols } = options;
+export function assembleTake(maps: MapDescriptors, role: LinkRole, { gsoDecapFlag, symbols }: TakeOptions): Uint8Array {
   return Program.assemble(maps, (p) => {
-    const takeConnection = (frame: Frame): void => {
-      p.block((noEntry) => {
-        p.lookUp(R.entry, `flows${frame.family}`, onStack(LOCAL.key), noEntry);
-        takePacket(p, role, frame, gsoDecapFlag);
+    if (role === "uplink") {
+      // The VXLAN link's program sees the packets that remain, and notes them.
+      const deliver = (plain: Frame): void => take(p, plain, "tunnel", symbols, () => {});
+      forEachFamily(p, "wire", (frame) => receiveFromPeer(p, frame, gsoDecapFlag, deliver));
+      return;
+    }
+    if (role === "vxlan") p.block((done) => learnFromPeer(p.get("r0", SKB.tcIndex).jumpIf("r0", "==", UNPACKED, done)));
+    // A token that came with the packet must not pass for the kernel's verdict.
+    p.move("r0", 0).put(SKB.tcIndex, "r0").copy(onStack(LOCAL.from), SKB.link);
+    const sender = role === "port" ? "port" : "tunnel";
+    const note = (frame: Frame): void => {
+      p.requireOpenTerms();
+      notePacket(p, frame, {
+        stage: "forwarded",
+        key: onStack(localKey(frame.family)),
+        arrival: listArrivalWords(frame),
       });
     };
-    const takeConnections = (): void =>
-      forEachFamily(p, sideOf(role), (frame) => {
-        takeConnection(frame);
-        p.jump(PASS);
-      });
-    if (symbols === undefined) {
-      if (role === "tunnel") claimTcIndex(p, HANDED_OVER, PASS);
-      takeConnections();
-    } else if (role === "uplink") {
-      forEachFamily(p, "wire", (frame) => {
-        takeConnection(frame);
-        const from = onStack(LOCAL_DEPARTURE.link);
-        receiveFromPeer(p, frame, gsoDecapFlag, (plain) => takeShortcut(p, plain, { role: "tunnel", from, symbols }));
-      });
-    } else if (role === "tunnel") {
-      p.block((byDriver) => claimTcIndex(p, UNPACKED, byDriver).leave());
-      learnFromPeer(p);
-      p.block((notHandedOver) => {
-        claimTcIndex(p, HANDED_OVER, notHandedOver);
-        takeConnections();
-        p.jump(PASS);
-      });
-      forEachFamily(p, "plain", (frame) => takeShortcut(p, frame, { role, from: SKB.link, symbols }));
-    } else {
-      p.attempt(() =>
-        forEachFamily(p, "plain", (frame) => {
-          p.attempt(() => {
-            takeConnection(frame);
-            takeShortcut(p, frame, { role, from: SKB.link, symbols });
-          }).leave();
-        }),
-      );
-      learnFromOtherFrame(p);
-    }
+    forEachFamily(
+      p,
+      role === "wireguard" ? "raw" : "plain",
+      (frame) => take(p, frame, sender, symbols, () => note(frame)),
+      (_, frame) => parseRelated(p, frame, sender),
+    );
   });
 }
 
-/** Jumps unless the packet has this `tc_index`, and clears it. */
-function claimTcIndex(p: Program, value: number, otherwise: string): Program {
-  return p.require(SKB.tcIndex, value, otherwise).move("r0", 0).put(SKB.tcIndex, "r0");
-}
-
-function sideOf(role: LinkRole): Side {
-  return role === "uplink" ? "wire" : "plain";
-}
-
-function takePacket(p: Program, role: LinkRole, frame: Frame, gsoDecapFlag: bigint | undefined): void {
-  const arrival = listArrivalWords(sideOf(role), frame);
-  const [miss, unsuitable] = [p.uniqueLabel("miss"), p.uniqueLabel("unsuitable")];
-  const departure = role === "container" ? "wire" : "plain";
-  p.require(inEntry(ENTRY.ended), 0).require(SKB.mark, 0);
-  if (role === "uplink") {
-    p.require(inEntry(ENTRY.isHandedOver), 0, unsuitable);
-    requireIpChecksum(p, OUTER);
-  }
-  if (frame.family === 4) requireIpChecksum(p, frame);
-  readLease(p, { departure, arrival, miss, requireTerms: () => requireTerms(p, miss) });
-
-  if (role === "container") addRoom(p, unsuitable);
-  if (role === "uplink") {
-    requireUnchangedEcn(p, unsuitable);
-    requireOuterUdpChecksum(p, frame, unsuitable);
-    decapsulate(p, frame.family, unsuitable, gsoDecapFlag);
-  }
-  rewritePacket(p, departure, frame.family);
-  p.block((done) => p.require(onStack(LOCAL.flags), TCP_FLAG.rst, done).endEntry("reset"));
-  depart(p);
-
-  p.label(unsuitable);
-  if (role === "uplink") handOver(p);
-  if (role === "container") holdBackFollowers(p);
-  p.label(miss);
-  endUnlessOrdinary(p);
-  notePacket(p, frame, {
-    stage: role === "container" ? "sent" : "received",
-    key: onStack(localKey(frame.family)),
-    arrival,
-  });
-  p.jump(PASS);
-}
-
-/**
- * Lets the VXLAN driver decapsulate the packet, and the tunnel's take program continue from there. That is slower, but
- * still skips routing, netfilter and the bridge. The entry keeps to this way so that its packets stay in order.
- */
-function handOver(p: Program): void {
-  p.put(inEntry(ENTRY.isHandedOver), 1).move("r0", HANDED_OVER).put(SKB.tcIndex, "r0").jump(PASS);
-}
-
-/** Later packets must not overtake one that takes the kernel's path, so they follow it until one has been learned. */
-function holdBackFollowers(p: Program): void {
-  p.put(inEntry(ENTRY.maxSegment), 0);
-}
-
-function requireTerms(p: Program, miss: string): void {
-  const { control, now, until } = TERMS;
-  p.block((valid) => {
-    p.block((notData) => {
-      p.require(onStack(LOCAL.flags), TCP_FLAG.ack, notData).jumpIf(now, ">=", until, miss);
-      p.get("r0", onStack(LOCAL.segment)).get("r1", inEntry(ENTRY.maxSegment)).jumpIf("r0", "<=", "r1", valid);
-      holdBackFollowers(p);
-      p.jump(miss);
+/** Does not fall through. */
+function take(p: Program, frame: Frame, sender: End, symbols: RulesetSymbols | undefined, note: () => void): void {
+  p.require(SKB.mark, 0).get("r0", inPacket(frame.ip.ttl)).jumpIf("r0", "<=", 1, PASS);
+  p.block((ready) => {
+    p.attempt(() => {
+      admitPacket(p, frame.family, sender, symbols);
+      findRoute(p, frame, sender);
+      if (sender === "port") p.get("r0", onStack(LOCAL_DEPARTURE.kind)).jumpIf("r0", "==", KIND.bridged, ready);
+      decrementTtl(p, ensureEthernet(p, frame));
+      p.jump(ready);
     });
-    // Conntrack has missed most of the connection and could drop an RST as invalid, so the cache forwards it.
-    p.compute("and", "r0", ~TCP_FLAG.ack).jumpIf("r0", "!=", TCP_FLAG.rst, miss).put(onStack(LOCAL.flags), "r0");
-    p.require(SKB.gsoSize, 0, miss).get("r0", [control, CONTROL.deadline]).jumpIf(now, ">=", "r0", miss);
-    p.constant("r0", RESET_GRACE_NS).compute("add", until, "r0").jumpIf(now, ">=", until, miss);
+    p.get("r0", onStack(LOCAL.flags)).jumpIf("r0", ">=", RELATED.fragment, PASS);
+    p.block((miss) => takeConnection(p, frame, miss).jump(ready));
+    note();
+    p.jump(PASS);
   });
+  send(p, defineFrame(frame.family, 0), sender);
 }
 
-/** Passes a SYN, FIN or RST on without a note, and ends the entry. */
-function endUnlessOrdinary(p: Program): void {
-  p.block((ordinary) => {
-    p.get("r0", onStack(LOCAL.flags)).jumpIf("r0", "==", TCP_FLAG.ack, ordinary).jumpIf("r0", "==", 0, PASS);
-    p.endEntry("closing").jump(PASS);
-  });
+/** Sends a frame on its departure. Only the kind `vxlan` can lead to the uplink. */
+function send(p: Program, frame: Frame, sender: End): void {
+  const { macs } = frame.ethernet;
+  p.copy(inPacket(macs), onStack(slice(LOCAL_DEPARTURE.headers, 0, macs.bytes)), 8);
+  p.copy(onStack(LOCAL.to), onStack(LOCAL_DEPARTURE.link));
+  // Without a lease, the VXLAN link's own program earns one.
+  if (sender === "port")
+    p.attempt(() => encapsulate(p.require(onStack(LOCAL_DEPARTURE.kind), KIND.vxlan), frame, PASS));
+  redirect(p, onStack(LOCAL.to), "egress");
 }

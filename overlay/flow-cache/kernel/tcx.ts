@@ -7,7 +7,7 @@ import { ignoreErrno } from "../../../lib/error.ts";
 // The kernel drops a link's output for about 2 ms while it adds or deletes a clsact qdisc. A link without that qdisc
 // has no tc filter that should run first, so it gets the programs through tcx if the kernel has it.
 
-type Programs = Partial<Readonly<Record<Direction, { readonly descriptor: number; readonly id: number }>>>;
+type Programs = Readonly<Record<Direction, { readonly descriptor: number; readonly id: number }>>;
 
 const isOurs = ({ name }: { readonly name: string }): boolean => name.startsWith("dcos_fc_");
 
@@ -18,9 +18,9 @@ export function attachTcxPrograms(kernel: Kernel, link: LinkId, programs: Progra
   for (const direction of DIRECTIONS.toReversed()) {
     const [hook, program] = [{ kernel, link, direction }, programs[direction]];
     const present = listTcxPrograms(hook) ?? [];
-    const replaced = program && present.slice(-1).find(isOurs);
+    const replaced = present.slice(-1).find(isOurs);
     for (const { id } of present.filter((each) => each !== replaced && isOurs(each))) detachTcx(hook, id);
-    if (program === undefined || replaced?.id === program.id) continue;
+    if (replaced?.id === program.id) continue;
     if (replaced === undefined) attachTcx(hook, program.descriptor, TCX_POSITIONS.flowCache);
     else replaceTcx(hook, replaced.id, program.descriptor);
   }
@@ -29,10 +29,9 @@ export function attachTcxPrograms(kernel: Kernel, link: LinkId, programs: Progra
 
 /** Returns true if the link has these programs, and they are its last ones. */
 export function hasTcxPrograms(kernel: Kernel, link: LinkId, programs: Programs): boolean {
-  return DIRECTIONS.every((direction) => {
-    const id = programs[direction]?.id;
-    return id === undefined || listTcxPrograms({ kernel, link, direction })?.at(-1)?.id === id;
-  });
+  return DIRECTIONS.every(
+    (direction) => listTcxPrograms({ kernel, link, direction })?.at(-1)?.id === programs[direction].id,
+  );
 }
 
 export function hasForeignTcxProgram(kernel: Kernel, link: LinkId): boolean {

@@ -13,7 +13,10 @@ const NETWORK_HEADER = 1;
 const IP_HEADER = { 4: { protocol: 9, source: 12 }, 6: { protocol: 6, source: 8 } } as const;
 const FIB_ADDRESS_TYPE = 3;
 const RTN_UNICAST = 1;
-const CT_STATUS = 2;
+const FIB_PRESENT = 32;
+const [CT_STATE, CT_STATUS] = [0, 2];
+/** The states `invalid` and `untracked`. On an edge, the receiver's own stack discards invalid segments. */
+const UNUSUAL_STATES = 0x41;
 /** IPS_SRC_NAT and IPS_DST_NAT. */
 const NAT_STATUS = 0x30;
 const [CMP_EQUAL, CMP_UNEQUAL] = [0, 1];
@@ -22,7 +25,7 @@ const REGISTER_BYTES = 16;
 /** The extensions of iptables that only examine the packet. */
 const PURE_MATCHES = /^(?:conntrack|state|tcp|udp|multiport|iprange|set|physdev|pkttype|mac|icmp6?|connmark)$/;
 
-/** The untranslated, unmarked TCP or UDP packets between two addresses of a range. Omitted fields are unknown. */
+/** Unmarked packets. With a range, they are untranslated, and both addresses are in it. Omitted fields are unknown. */
 export interface Packets {
   readonly range?: Prefix;
   readonly protocol?: number;
@@ -46,6 +49,7 @@ interface Bits {
   readonly known: Uint8Array;
 }
 
+const DROP: Verdict = { code: 0, chain: "" };
 const NO_EFFECT: Effect = { verdicts: [], isCertain: false };
 
 /** Returns undefined if the rule can do more to a packet than to give it a verdict, or has an unknown expression. */
@@ -58,7 +62,7 @@ export function evaluateRule(
   let [isCertain, isCounted] = [true, false];
   for (const expression of rule) {
     const { name, data } = expression;
-    const verdict = name === "immediate" ? decodeVerdict(data.get(2)) : undefined;
+    const verdict = readVerdict(expression);
     if (verdict !== undefined) return { verdicts: [verdict], isCertain };
     if (name === "lookup" && numberAt(data, 3) === 0) {
       const found = findElements(registers, data, listElements);
@@ -67,13 +71,18 @@ export function evaluateRule(
     }
     isCounted ||= name === "counter";
     if (name === "counter" || load(registers, expression, packets)) continue;
-    const condition = test(registers, expression, listElements);
+    const condition = test(registers, expression, packets, listElements);
     if (condition === undefined) return undefined;
     if (condition.truth === false) return NO_EFFECT;
     isCertain &&= condition.truth === true;
   }
   // iptables adds a counter to every rule, so only a rule without a verdict shows that someone wants the count.
   return isCounted ? undefined : NO_EFFECT;
+}
+
+function readVerdict({ name, data }: Expression): Verdict | undefined {
+  if (name === "reject" || (name === "target" && textAt(data, 1) === "REJECT")) return DROP;
+  return name === "immediate" ? decodeVerdict(data.get(2)) : undefined;
 }
 
 class Registers {
@@ -121,12 +130,24 @@ function load(registers: Registers, { name, data }: Expression, packets: Packets
     case "payload":
       return registers.write(at(1), readPayload(at(2), at(3) ?? 0, at(4) ?? 0, packets));
     case "fib":
-      return registers.write(at(1), at(2) === FIB_ADDRESS_TYPE && packets.range ? word(RTN_UNICAST) : unknown(16));
+      return registers.write(at(1), readRoute(at(2), at(3) ?? 0, packets) ?? unknown(REGISTER_BYTES));
     case "ct":
-      return registers.write(at(1), at(2) === CT_STATUS ? { ...word(0), known: word(NAT_STATUS).value } : unknown(16));
+      return registers.write(at(1), readConntrack(at(2), packets) ?? unknown(REGISTER_BYTES));
     default:
       return false;
   }
+}
+
+function readRoute(result: number | undefined, flags: number, { range }: Packets): Bits | undefined {
+  if (range === undefined) return undefined;
+  if (result === FIB_ADDRESS_TYPE) return word(RTN_UNICAST);
+  // A reverse path filter finds the network's routes.
+  return (flags & FIB_PRESENT) === 0 ? undefined : word(1);
+}
+
+function readConntrack(key: number | undefined, { range }: Packets): Bits | undefined {
+  if (key === CT_STATE) return { ...word(0), known: word(UNUSUAL_STATES).value };
+  return key === CT_STATUS && range !== undefined ? { ...word(0), known: word(NAT_STATUS).value } : undefined;
 }
 
 function readMeta(key: number | undefined, { range, protocol, incoming, outgoing }: Packets): Bits | undefined {
@@ -170,6 +191,7 @@ function readPayload(base: number | undefined, offset: number, bytes: number, { 
 function test(
   registers: Registers,
   { name, data }: Expression,
+  packets: Packets,
   listElements: Parameters<typeof evaluateRule>[2],
 ): { readonly truth: Truth } | undefined {
   switch (name) {
@@ -187,7 +209,7 @@ function test(
       return { truth: invertIf(((numberAt(data, 5) ?? 0) & LOOKUP_INVERT) !== 0, truth) };
     }
     case "match":
-      return testExtension(data);
+      return testExtension(data, packets);
     default:
       return undefined;
   }
@@ -204,11 +226,14 @@ function findElements(
   return elements && { elements, truth: elements.length === 0 ? false : elements.some(matches) || undefined };
 }
 
-function testExtension(match: Attributes): { readonly truth: Truth } | undefined {
+function testExtension(match: Attributes, { range }: Packets): { readonly truth: Truth } | undefined {
   const [name, revision, info = new Uint8Array()] = [textAt(match, 1), numberAt(match, 2), match.get(3)];
   if (name === "comment") return { truth: true };
+  // Packets with an IPv6 routing header take the kernel's path.
+  if (name === "rt") return { truth: false };
   if (name === "mark" && revision === 1) return { truth: (readU32(info, 0) === 0) !== (info[8] !== 0) };
   if (name === "addrtype" && revision === 1) {
+    if (range === undefined) return { truth: undefined };
     // struct xt_addrtype_info_v1: the accepted types of each end as a bit mask, and a flag that inverts each mask.
     const holds = (end: number): boolean => {
       const [types, isInverted] = [readU16(info, 2 * end), (readU32(info, 4) & (1 << end)) !== 0];

@@ -1,9 +1,7 @@
-import type { Field } from "../../../kernel/bpf/struct.ts";
-import { type Frame, TCP_FLAG } from "./headers.ts";
-import { COUNTER, COUNTERS, type MapDescriptors, NOTE, STAGE } from "./layout.ts";
-import { forEachFamily } from "./parse.ts";
-import { sendToPeer } from "./peer.ts";
-import { inNote, LOCAL, LOCAL_EVENT, localKey, onStack, PASS, Program, R, SKB } from "./program.ts";
+import { type Field, slice } from "../../../kernel/bpf/struct.ts";
+import type { Family } from "../../../lib/address.ts";
+import { COUNTER, COUNTERS, NOTE } from "./layout.ts";
+import { inNote, LOCAL, LOCAL_EVENT, localKey, onStack, PASS, type Program, R } from "./program.ts";
 
 /** One packet in this many is counted. */
 const SAMPLING = 8;
@@ -16,39 +14,12 @@ const WINDOW_NS = 8_000_000_000n;
 /** The minimum time between two reports from one counter. */
 const QUIET_NS = 1_000_000_000;
 
-export interface WatchOptions {
-  /** Includes the code that sends packets to cached peers. It slows down the link's other traffic. */
-  readonly hasPeers: boolean;
-  /** Replaces the time limit for a report. */
-  readonly windowNs: bigint | undefined;
-}
-
-/**
- * The program for the egress of a VXLAN link. It reports busy flows, and confirms that noted packets came
- * this way.
- */
-export function assembleWatch(maps: MapDescriptors, { hasPeers, windowNs }: WatchOptions): Uint8Array {
-  return Program.assemble(maps, (p) => {
-    p.block((notNoted) => {
-      const token = R.entry;
-      p.get(token, SKB.tcIndex).jumpIf(token, "==", 0, notNoted).findNote(token);
-      p.require(inNote(NOTE.stage), STAGE.sent).require(SKB.mark, 0);
-      p.put(inNote(NOTE.stage), STAGE.tunneled).jump(PASS);
-    });
-    // The host's own packets have no ingress link.
-    p.get("r0", SKB.ingressLink).jumpIf("r0", "==", 0, PASS);
-    p.attempt(() => {
-      p.call("get_prandom_u32").compute("and", "r0", SAMPLING - 1);
-      p.jumpIf("r0", "!=", 0, PASS);
-      forEachFamily(p, "plain", (frame) => {
-        p.require(onStack(LOCAL.flags), TCP_FLAG.ack);
-        countSample(p, localKey(frame.family), windowNs ?? WINDOW_NS, PASS);
-        reportCandidate(p, frame);
-        p.jump(PASS);
-      });
-    });
-    if (hasPeers) sendToPeer(p);
-  });
+/** Reports the tuple with which a noted packet has arrived, if its connection is busy. */
+export function reportIfBusy(p: Program, family: Family, windowNs = WINDOW_NS): void {
+  const key = localKey(family);
+  p.requireSample(SAMPLING).copy(onStack(key), inNote(slice(NOTE.key, 0, key.bytes)), 8);
+  countSample(p, key, windowNs, PASS);
+  p.clear(onStack(LOCAL_EVENT)).copy(onStack(LOCAL_EVENT.subject), onStack(LOCAL.from)).sendEvent("busy", family);
 }
 
 /**
@@ -63,7 +34,7 @@ function countSample(p: Program, key: Field, windowNs: bigint, notDue: string): 
   p.move("r0", hash).compute("and", "r0", COUNTERS - 1);
   p.put(onStack(LOCAL.index), "r0").lookUp(counter, "counters", onStack(LOCAL.index));
 
-  p.call("ktime_get_coarse_ns").move(now, "r0");
+  p.get(now, onStack(LOCAL.now));
   p.block((isRunning) => {
     p.get("r0", inCounter(COUNTER.windowEnd)).jumpIf(now, "<", "r0", isRunning);
     p.constant("r0", windowNs).compute("add", "r0", now).put(inCounter(COUNTER.windowEnd), "r0");
@@ -84,10 +55,4 @@ function countSample(p: Program, key: Field, windowNs: bigint, notDue: string): 
 
   p.get("r0", inCounter(COUNTER.quietUntil)).jumpIf(now, "<", "r0", notDue);
   p.compute("add", now, QUIET_NS).put(inCounter(COUNTER.quietUntil), now);
-}
-
-function reportCandidate(p: Program, { family }: Frame): void {
-  p.put(onStack(LOCAL_EVENT.kind), family);
-  p.copy(onStack(LOCAL_EVENT.subject), SKB.link).copy(onStack(LOCAL_EVENT.detail), SKB.ingressLink);
-  p.sendEvent(localKey(family).bytes);
 }

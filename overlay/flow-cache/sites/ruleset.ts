@@ -15,7 +15,7 @@ import { fromCString } from "../../../lib/formats/bytes.ts";
 // Reads other programs' rules as the kernel runs them. nft's own listing omits the options of iptables extensions.
 // Constants are from linux/netfilter/nf_tables.h.
 
-const CHAIN = { table: 1, name: 3, hook: 4, policy: 5 } as const;
+const CHAIN = { table: 1, name: 3, hook: 4, policy: 5, type: 7 } as const;
 const HOOK = { number: 1, device: 3, devices: 4 } as const;
 const DEVICE_NAME = 1;
 const RULE = { table: 1, chain: 2, expressions: 4 } as const;
@@ -44,6 +44,8 @@ export interface ForeignChain {
   readonly name: string;
   /** The NF_INET_* or NF_NETDEV_* number of a base chain. */
   readonly hook: number | undefined;
+  /** `filter`, `nat` or `route` for a base chain. */
+  readonly type: string;
   /** The links of an ingress or egress chain. Undefined stands for a wildcard. */
   readonly devices: readonly (string | undefined)[];
   readonly dropsByDefault: boolean;
@@ -145,6 +147,7 @@ function decodeChain(family: string, chain: Attributes): ForeignChain {
     table: textAt(chain, CHAIN.table),
     name: textAt(chain, CHAIN.name),
     hook: numberAt(hook, HOOK.number),
+    type: textAt(chain, CHAIN.type),
     devices,
     dropsByDefault: numberAt(chain, CHAIN.policy) === NF_DROP,
   };
