@@ -35,10 +35,10 @@ function readOwnCpuSeconds(): number {
  * Repeats `step` for `seconds` of CPU time, and returns the work per CPU-second. `step` returns the work that it did.
  * The time includes the kernel's packet processing, which runs within the sender's system calls.
  */
-export function measureWorkRate(seconds: number, step: () => number): number {
-  const start = readOwnCpuSeconds();
+export function measureWorkRate(seconds: number, step: () => number, readSeconds = readOwnCpuSeconds): number {
+  const start = readSeconds();
   for (let work = step(); ; work += step()) {
-    const elapsed = readOwnCpuSeconds() - start;
+    const elapsed = readSeconds() - start;
     if (elapsed >= seconds) return work / elapsed;
   }
 }

@@ -1,143 +1,95 @@
-import { ClusterLab } from "../support/lab/cluster.ts";
-import { retry } from "../support/wait.ts";
+import { join } from "node:path";
+import type { ClusterLab } from "../support/lab/cluster.ts";
+import { RawFlow } from "../support/traffic/raw-flow.ts";
+import { PROBE_MS, retry } from "../support/wait.ts";
+import { describePath, FIRST_PORT, type TunnelPath } from "./tunnel-paths.ts";
 
-const MANAGED_PORT = 64_001;
-const PLAIN_PORT = 51_820;
+// The tunnels that users configure by hand. Their hosts have no dcos-net, and no firewall unless they run Docker.
 
-/**
- * Connects two hosts with a hand-configured tunnel that has the same implementation and MTU as the managed tunnel. Like
- * the agent, the script gives each wireguard-go its own session, because Linux shares CPU time between sessions.
- */
-const TUNNEL_SCRIPT = `
-umask 077
-for n in 1 2; do wg genkey >plain$n.key; done
-for n in 1 2; do
-  other=$((3 - n)) dev=plain$$-$n netns=HOST$n endpoint=ENDPOINT$((3 - n)) remote=REMOTE$n
-  host="nsenter --net=\${!netns}"
-  $host ip link add $dev type wireguard 2>/dev/null || $host setsid wireguard-go $dev 2>/dev/null
-  $host wg set $dev listen-port ${PLAIN_PORT} private-key plain$n.key \\
-    peer "$(wg pubkey <plain$other.key)" endpoint \${!endpoint}:${PLAIN_PORT} allowed-ips \${!remote}
-  $host ip link set $dev up mtu 1440
-  $host ip route add \${!remote} dev $dev
-done`;
+const PORT = 51_820;
 
-/** Adds two hosts without dcos-net to the underlay. Each container gets a second link that leads to one of them. */
-const BARE_HOSTS_SCRIPT = `
-for n in 1 2; do
-  other=$((3 - n)) box=BOX$n host="nsenter --net=bare$n"
-  touch bare$n; unshare --net=bare$n true
-  nsenter --net=underlay ip link add bare$n up master underlay type veth peer name eth0 netns $PWD/bare$n
-  $host sysctl -q net.ipv4.ip_forward=1
-  $host ip -batch - <<END
+/** Adds two hosts to a lab's underlay, each with a container on a bridge. `$FIRST` numbers the first host. */
+const HOSTS_SCRIPT = `
+for n in $FIRST $((FIRST + 1)); do
+  for name in host$n box$n; do touch $name; unshare --net=$name true; done
+  nsenter --net=underlay ip link add bare$n up master underlay type veth peer name eth0 netns $PWD/host$n
+  nsenter --net=host$n sysctl -qe net.ipv4.ip_forward=1 net.bridge.bridge-nf-call-iptables=0
+  nsenter --net=host$n ip -batch - <<END
 link set eth0 up
-address add 10.77.0.10$n/24 dev eth0
-link add boxes up mtu 1440 type bridge
+address add 10.77.0.$n/24 dev eth0
+link add boxes up mtu $MTU type bridge
 address add 10.9.$n.1/24 dev boxes
-link add box up mtu 1440 master boxes type veth peer name eth1 mtu 1440 netns \${!box}
+link add box up mtu $MTU master boxes type veth peer name eth0 mtu $MTU netns $PWD/box$n
 END
-  nsenter --net=\${!box} ip -batch - <<END
-link set eth1 up
-address add 10.9.$n.2/24 dev eth1
-route add 10.9.$other.0/24 via 10.9.$n.1
+  nsenter --net=box$n ip -batch - <<END
+link set eth0 up
+address add 10.9.$n.2/24 dev eth0
+route add default via 10.9.$n.1
 END
 done`;
 
-/** The way from a client container to an iperf3 server in a container on another host. */
-export interface TunnelPath {
-  /** The client's network namespace. */
-  readonly netns: string;
-  readonly address: string;
-  /** The server and, without the kernel module, the wireguard-go process of each host. */
-  readonly pids: readonly number[];
+/** Like the agent, it gives each wireguard-go its own session, because Linux shares CPU time between sessions. */
+const WIREGUARD_SCRIPT = `
+umask 077
+for n in $FIRST $((FIRST + 1)); do wg genkey >key$n; done
+for n in $FIRST $((FIRST + 1)); do
+  other=$((2 * FIRST + 1 - n)) dev=wg$$-$n host="nsenter --net=$(printf "$NETNS" $n)"
+  $host ip link add $dev type wireguard 2>/dev/null || $host setsid wireguard-go $dev >/dev/null 2>&1
+  $host wg set $dev listen-port ${PORT} private-key key$n \\
+    peer "$(wg pubkey <key$other)" endpoint 10.77.0.$other:${PORT} allowed-ips 10.9.$other.0/24
+  $host ip link set $dev up mtu 1440
+  $host ip route add 10.9.$other.0/24 dev $dev
+done`;
+
+/** Bridges the containers with VXLAN in the IPsec transport mode and cipher of Docker's encrypted overlay. */
+const IPSEC_SCRIPT = `
+for n in $FIRST $((FIRST + 1)); do
+  other=$((2 * FIRST + 1 - n)) host="nsenter --net=host$n"
+  $host ip link add tunnel up mtu $MTU master boxes type vxlan id 9 dstport 4789 remote 10.77.0.$other
+  nsenter --net=box$n ip route add 10.9.$other.0/24 dev eth0
+  for from in $n $other; do
+    $host ip xfrm state add src 10.77.0.$from dst 10.77.0.$((2 * FIRST + 1 - from)) proto esp spi $from reqid 1 \\
+      mode transport aead 'rfc4106(gcm(aes))' 0x$(printf "$((from % 10))%.0s" $(seq 40)) 64
+  done
+  ends="src 10.77.0.$n dst 10.77.0.$other"
+  $host ip xfrm policy add $ends proto udp dport 4789 dir out tmpl $ends proto esp reqid 1 mode transport
+done`;
+
+/** `first` and the next number must be unused in the underlay's addresses. */
+export function openBareWireguard(lab: ClusterLab, first: number): Promise<TunnelPath> {
+  return openBareHosts(lab, first, 1440, WIREGUARD_SCRIPT);
 }
 
-type Pair = readonly [client: string, server: string];
-
-/** A lab with one container on each of its two hosts. */
-interface Site {
-  readonly directory: string;
-  readonly hosts: Pair;
-  readonly containers: Pair;
-  readonly addresses: Pair;
+export function openVxlanInIpsec(lab: ClusterLab, first: number): Promise<TunnelPath> {
+  return openBareHosts(lab, first, 1424, IPSEC_SCRIPT);
 }
 
-/**
- * Calls `measure` with three paths:
- * 1. Required encryption.
- * 2. A hand-configured tunnel in an identical lab with encryption off. Hosts, bridges, containers, masquerading and
- *    virtual IPs are alike, but none of the filters for encryption exist. In the first lab, a second tunnel would also
- *    pay for those filters and hide their cost.
- * 3. A hand-configured tunnel between hosts without dcos-net and without any firewall.
- */
-export async function withTunnelPaths<T>(measure: (paths: readonly TunnelPath[]) => Promise<T>): Promise<T> {
-  const labs = [new ClusterLab(), new ClusterLab()] as const;
-  const servers: Bun.Subprocess[] = [];
-  const openPath = async ({ hosts, containers, addresses }: Site, port: number): Promise<TunnelPath> => {
-    const [netns, address] = [containers[0], addresses[1]];
-    const command = ["nsenter", `--net=${containers[1]}`, "iperf3", "--server", "--bind", address];
-    const server = Bun.spawn(command, { stdout: "ignore", stderr: "ignore", detached: true });
-    servers.push(server);
-    await retry(() => Bun.$`nsenter --net=${netns} ping -c1 -W1 ${address}`.quiet());
-    const sockets = await Promise.all(
-      hosts.map((host) => Bun.$`nsenter --net=${host} ss -Hulpn sport = ${port}`.text()),
-    );
-    const tunnels = sockets.flatMap((text) => /pid=(\d+)/.exec(text)?.[1] ?? []).map(Number);
-    return { netns, address, pids: [server.pid, ...tunnels] };
-  };
-  try {
-    const [managed, plain] = [await startSite(labs[0], "--encrypt"), await startSite(labs[1])];
-    for (const netns of plain.containers) await Bun.$`nsenter --net=${netns} ip link set eth0 mtu 1440`;
-    await addTunnel(plain, ["10.77.0.1", "10.77.0.2"]);
-    const bare = await addBareHosts(managed);
-    await addTunnel(bare, ["10.77.0.101", "10.77.0.102"]);
-    const result = await measure([
-      await openPath(managed, MANAGED_PORT),
-      await openPath(plain, PLAIN_PORT),
-      await openPath(bare, PLAIN_PORT),
-    ]);
-    await checkTunnelRoutes(plain);
-    return result;
-  } finally {
-    for (const server of servers) server.kill("SIGKILL");
-    await Promise.all(labs.map((lab) => lab.close()));
+/** Routes a Docker bridge network on each of the lab's two hosts over WireGuard. Returns the networks' name. */
+export async function routeDockerBridges(lab: ClusterLab): Promise<string> {
+  for (const host of [1, 2]) {
+    const options = ["com.docker.network.driver.mtu=1440", "com.docker.network.bridge.enable_ip_masquerade=false"];
+    const create = ["network", "create", `--subnet=10.9.${host}.0/24`, ...options.map((each) => `--opt=${each}`)];
+    await lab.onHost(host, "docker", ...create, "routed");
+    await lab.onHost(host, "iptables", "--insert", "DOCKER-USER", "--in-interface", "wg+", "--jump", "ACCEPT");
   }
+  await runScript(lab, WIREGUARD_SCRIPT, { FIRST: "1", NETNS: "n%s/netns" });
+  return "routed";
 }
 
-async function startSite(lab: ClusterLab, ...options: string[]): Promise<Site> {
-  await lab.up("--nodes", "2", ...options);
-  await lab.labs.ok("lab", "run", "--node", "1", "--name", "client", "--", "sleep", "1h");
-  await lab.labs.ok("lab", "run", "--node", "2", "--name", "server", "--", "sleep", "1h");
-  return {
-    directory: `${lab.labs.root}/lab`,
-    hosts: [lab.path(1, "netns"), lab.path(2, "netns")],
-    containers: [await lab.netnsOf("client"), await lab.netnsOf("server")],
-    addresses: [await lab.addressOf("client"), await lab.addressOf("server")],
-  };
+/** Adds the wireguard-go processes in these hosts' network namespaces to a path, once the path works. */
+export async function withTunnelProcesses(path: TunnelPath, hosts: readonly string[]): Promise<TunnelPath> {
+  await retry(() => RawFlow.open("tcp", { ...path, port: FIRST_PORT }, PROBE_MS).finish());
+  const sockets = await Promise.all(hosts.map((host) => Bun.$`nsenter --net=${host} ss -Hulpn`.text()));
+  return { ...path, pids: sockets.flatMap((text) => /"wireguard[^"]*",pid=(\d+)/.exec(text)?.[1] ?? []).map(Number) };
 }
 
-async function addBareHosts({ directory, containers }: Site): Promise<Site> {
-  const env = { ...process.env, BOX1: containers[0], BOX2: containers[1] };
-  await Bun.$`bash -ec ${BARE_HOSTS_SCRIPT}`.cwd(directory).env(env);
-  const hosts = [`${directory}/bare1`, `${directory}/bare2`] as const;
-  return { directory, hosts, containers, addresses: ["10.9.1.2", "10.9.2.2"] };
+async function openBareHosts(lab: ClusterLab, first: number, mtu: number, tunnel: string): Promise<TunnelPath> {
+  await runScript(lab, HOSTS_SCRIPT + tunnel, { FIRST: String(first), MTU: String(mtu), NETNS: "host%s" });
+  const find = (name: string, offset: number) => join(lab.labs.root, "lab", `${name}${first + offset}`);
+  const path = describePath(lab, find("box", 0), find("box", 1), `10.9.${first + 1}.2`);
+  return withTunnelProcesses(path, [find("host", 0), find("host", 1)]);
 }
 
-async function addTunnel({ directory, hosts, addresses }: Site, endpoints: Pair): Promise<void> {
-  await Bun.$`bash -ec ${TUNNEL_SCRIPT}`.cwd(directory).env({
-    ...process.env,
-    HOST1: hosts[0],
-    HOST2: hosts[1],
-    ENDPOINT1: endpoints[0],
-    ENDPOINT2: endpoints[1],
-    REMOTE1: addresses[1],
-    REMOTE2: addresses[0],
-  });
-}
-
-/** Throws if the baseline has lost its routes, because its traffic would then have used VXLAN. */
-async function checkTunnelRoutes({ hosts, addresses }: Site): Promise<void> {
-  for (const [index, host] of hosts.entries()) {
-    const route = await Bun.$`nsenter --net=${host} ip route get ${addresses[1 - index]}`.text();
-    if (!route.includes("dev plain")) throw new Error(`the baseline does not use WireGuard: ${route}`);
-  }
+async function runScript(lab: ClusterLab, script: string, variables: Record<string, string>): Promise<void> {
+  await Bun.$`bash -ec ${script}`.cwd(join(lab.labs.root, "lab")).env({ ...process.env, ...variables });
 }

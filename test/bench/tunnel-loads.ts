@@ -1,5 +1,6 @@
 import { PATTERN, RawFlow, REQUEST } from "../support/traffic/raw-flow.ts";
 import { encodeEndpoint, Message, type Protocol, RawSocket, type SocketOption } from "../support/traffic/raw-socket.ts";
+import { formatNumber } from "./report.ts";
 import { FIRST_PORT, type TunnelPath } from "./tunnel-paths.ts";
 import type { Service } from "./tunnel-server.ts";
 
@@ -81,34 +82,11 @@ export const REQUESTS: Load = {
   start: onOneFlow("tcp", REQUEST, 1, 32, 32 / 1000),
 };
 
-/** The server acknowledges every 64 datagrams, so none is lost, and the flow cache admits the flow. */
+/** The server acknowledges every 64 datagrams, so none is lost. */
 export const DATAGRAMS: Load = {
   name: "UDP, 64 bytes",
   unit: "k/CPU-s",
   start: onOneFlow("udp", DATAGRAM, 64, 4, 256 / 1000),
-};
-
-/** Like {@link DATAGRAMS}, but a flow ends after 2,048 datagrams. One thread is both client and server. */
-export const SHORT_DATAGRAM_FLOWS: Load = {
-  name: "UDP, 64 bytes, short flows",
-  unit: "k/CPU-s",
-  async start(path, slot) {
-    const port = FIRST_PORT + 2 + slot;
-    const server = RawSocket.serve(path.server, "udp", 4, port).block();
-    const step = () => {
-      const client = RawSocket.open(path.client, "udp", 4).block();
-      client.connect(encodeEndpoint(path.address, port));
-      for (let round = 0; round < 32; round++) {
-        for (let count = 0; count < 64; count++) client.send(DATAGRAM);
-        for (let count = 1; count < 64; count++) server.receive(BUFFER);
-        server.sendMessage(new Message(DATAGRAM, server.receiveMessage().sender));
-        client.receive(BUFFER);
-      }
-      client.close();
-      return 2048 / 1000;
-    };
-    return { step, close: () => server.close() };
-  },
 };
 
 /** The server never answers. One thread is both client and server. */
@@ -164,13 +142,19 @@ export const CONNECTIONS: Load = {
 };
 
 const SOCKETS_PER_END = 100;
-export const MANY_FLOWS = SOCKETS_PER_END ** 2;
+const FLOW_COUNT = SOCKETS_PER_END ** 2;
+
+export const MANY_FLOWS: Load = {
+  name: `${formatNumber(FLOW_COUNT)} flows`,
+  unit: "k/CPU-s",
+  start: async (path) => startManyFlows(path),
+};
 
 /**
  * Opens a UDP flow from each of 100 client sockets to each of 100 server sockets. A step exchanges one 64-byte request
  * and response on every flow. One thread is both client and server.
  */
-export function startManyFlows({ client, server, address }: TunnelPath): Traffic {
+function startManyFlows({ client, server, address }: TunnelPath): Traffic {
   const open = (kernel: TunnelPath["client"], firstPort: number) =>
     Array.from({ length: SOCKETS_PER_END }, (_, index) => RawSocket.serve(kernel, "udp", 4, firstPort + index));
   const [clients, servers] = [open(client, 8000), open(server, 7000)];
@@ -193,7 +177,7 @@ export function startManyFlows({ client, server, address }: TunnelPath): Traffic
         source.socket.receive(BUFFER);
       }
     }
-    return MANY_FLOWS / 1000;
+    return FLOW_COUNT / 1000;
   };
   const close = () => {
     for (const socket of [...clients, ...servers]) socket.close();

@@ -4,6 +4,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { runIn, setRealFrames } from "../support/kernel/namespace-shell.ts";
 import { ClusterLab } from "../support/lab/cluster.ts";
 import { runDockerContainer } from "../support/lab/docker.ts";
+import { openShortFlow } from "../support/overlay/flow-cache/edge-lab.ts";
 import { attachContainer } from "../support/policy/lab.ts";
 import { type FlowPath, RawFlow } from "../support/traffic/raw-flow.ts";
 import { PROBE_MS, retry, until } from "../support/wait.ts";
@@ -43,6 +44,10 @@ export interface TunnelPath extends Omit<FlowPath, "port"> {
   readonly cachingHosts: readonly Kernel[];
   /** The paths of the client's and the server's network namespaces. */
   readonly netns: readonly [client: string, server: string];
+  /** 1 for the second of two paths that share a server. */
+  readonly slot?: number;
+  /** The wireguard-go processes on the path. */
+  readonly pids?: readonly number[];
 }
 
 /**
@@ -82,7 +87,6 @@ export class TunnelPaths {
     };
     for (const path of Object.values(paths)) {
       const flow = await retry(() => RawFlow.open("tcp", { ...path, port: FIRST_PORT }, PROBE_MS));
-      // The first cached flow makes the agents run their trial and attach their programs.
       if (path === cache) await flow.waitUntilCached(path.cachingHosts);
       flow.finish();
     }
@@ -110,12 +114,6 @@ export class TunnelPaths {
       const readTables = () => runIn(host, "nft list tables");
       await until(async () => (await readTables()).includes(TRAFFIC_TABLE) === counts, readTables);
     }
-  }
-
-  /** Returns the process IDs of the two agents on a path. */
-  async findAgents(path: "cache" | "off"): Promise<number[]> {
-    const { nodes } = await this.#lab.status();
-    return nodes.slice(...(path === "cache" ? [0, 2] : [2, 4])).flatMap(({ agent }) => agent.pid ?? []);
   }
 
   async close(): Promise<void> {
@@ -149,9 +147,39 @@ export async function openDockerOverlay(lab: ClusterLab): Promise<TunnelPath> {
   const container = (host: number) =>
     runDockerContainer(lab, host, "--network", "baseline", "--ip", `10.8.0.10${host}`);
   const path = describePath(lab, await container(1), await container(2), "10.8.0.102");
+  await removeAgents(lab);
+  return path;
+}
+
+/** Leaves the lab's two hosts with only Docker. */
+export async function removeAgents(lab: ClusterLab): Promise<void> {
   for (const host of [1, 2]) {
     await lab.signal(host, "SIGTERM");
     await lab.onHost(host, "dcos-net", "cleanup", "--cni-bin-dir", lab.path(host, "none"));
   }
+}
+
+/** Runs a Docker container once its host has the network. Returns the path of its network namespace. */
+export async function runOnNetwork(lab: ClusterLab, node: number, network: string): Promise<string> {
+  await retry(() => lab.onHost(node, "docker", "network", "inspect", network));
+  return runDockerContainer(lab, node, "--network", network);
+}
+
+/** Returns the path between two containers, given their network namespaces. */
+export async function connectContainers(lab: ClusterLab, client: string, server: string): Promise<TunnelPath> {
+  const [link] = JSON.parse(await runIn(lab.kernelAt(server), "ip -j -4 address show dev eth0"));
+  return describePath(lab, client, server, link.addr_info[0].local);
+}
+
+/** Returns the path once the flow caches of these nodes carry its new connections. */
+export async function waitForEdge(lab: ClusterLab, path: TunnelPath, nodes = [1, 2]): Promise<TunnelPath> {
+  const [flowPath, hosts] = [{ ...path, port: FIRST_PORT }, nodes.map((node) => lab.host(node))];
+  await retry(() => RawFlow.open("tcp", flowPath, PROBE_MS).finish());
+  (await openShortFlow(lab, "tcp", flowPath, hosts)).finish();
   return path;
+}
+
+/** Returns a policy that selects a network's tasks, and admits only their traffic. */
+export function admitWithin(network: string) {
+  return { name: network, tasks: { network }, ingress: [{ from: [{ network }] }] };
 }

@@ -6,10 +6,8 @@ import { Host, MAX_UPTIME_MS } from "./host.ts";
 import { startSandbox } from "./sandbox.ts";
 import { formatQemuCommand, readConsole, SERIAL_SHELL_SCRIPT, SerialShell } from "./serial-shell.ts";
 
-const QEMU = formatQemuCommand(
-  "-kernel /boot/vmlinuz-* -initrd /disks/initrd -drive file=/disks/root.img,format=raw,if=virtio,cache=unsafe",
-  "init=/qemu-init",
-);
+const DISKS =
+  "-kernel /boot/vmlinuz-* -initrd /disks/initrd -drive file=/disks/root.img,format=raw,if=virtio,cache=unsafe";
 
 /** A virtual machine with Debian's stock kernel and the dcos-net package. It has no network card, systemd or udev. */
 export class QemuHost extends Host {
@@ -23,15 +21,16 @@ export class QemuHost extends Host {
     this.#shell = shell;
   }
 
-  /** `files` maps additional paths in the virtual machine to their contents. */
-  static async start(deb: string, files: Readonly<Record<string, Blob>> = {}): Promise<QemuHost> {
+  /** `files` maps additional paths in the virtual machine to their contents. `options` are QEMU's. */
+  static async start(deb: string, files: Readonly<Record<string, Blob>> = {}, options = ""): Promise<QemuHost> {
     const sandbox = await startSandbox("qemu");
     try {
       await Bun.write(sandbox.path("/dcos-net.deb"), Bun.file(deb));
       for (const [path, content] of Object.entries(files)) await Bun.write(sandbox.path(path), content);
       await sandbox.write("/qemu-init", `#!/bin/bash\n${readScript("qemu-init.sh")}${SERIAL_SHELL_SCRIPT}`);
       await sandbox.script(`chmod 755 /qemu-init\n${readScript("qemu-disk.sh")}`, { timeoutMs: HANG_MS });
-      void sandbox.run(["bash", "-c", `exec ${QEMU}`], { timeoutMs: MAX_UPTIME_MS });
+      const command = formatQemuCommand(`${DISKS} ${options}`, "init=/qemu-init");
+      void sandbox.run(["bash", "-c", `exec ${command}`], { timeoutMs: MAX_UPTIME_MS });
       return new QemuHost(sandbox, await SerialShell.connect(sandbox));
     } catch (error) {
       await sandbox.stop();

@@ -19,6 +19,12 @@ export const QEMU_NEEDS = {
 /** The guest's end of the connection, as a Bash script. */
 export const SERIAL_SHELL_SCRIPT: string = readFileSync(join(import.meta.dir, "serial-shell.sh"), "utf8");
 
+/**
+ * Options for a machine with one core, whose clock advances by a nanosecond per instruction. It has the vector
+ * instructions that ciphers use, but not the fast string instructions, of which QEMU counts every byte.
+ */
+export const COUNTING_INSTRUCTIONS = "-icount shift=0 -smp 1 -cpu max,-erms,-fsrm,-la57";
+
 /** Returns the shell command that runs QEMU until the guest powers off or reboots. */
 export function formatQemuCommand(options: string, kernelOptions: string, name = "vm"): string {
   // Nehalem is the oldest CPU that Bun supports, and emulating newer vector instructions is slow.

@@ -12,6 +12,7 @@ import { QemuHost } from "../hosts/qemu-host.ts";
 export async function bootWithPrograms(
   programs: readonly string[],
   data: Record<string, Blob> = {},
+  qemuOptions = "",
 ): Promise<QemuHost> {
   const files: Record<string, Blob> = { ...data, "/suite/bun": Bun.file(process.execPath) };
   for (const program of programs) {
@@ -22,7 +23,7 @@ export async function bootWithPrograms(
   }
   const directory = mkdtempSync(join(tmpdir(), "deb-"));
   try {
-    return await QemuHost.start(await buildDeb(directory), files);
+    return await QemuHost.start(await buildDeb(directory), files, qemuOptions);
   } finally {
     rmSync(directory, { recursive: true });
   }
@@ -30,7 +31,12 @@ export async function bootWithPrograms(
 
 /** Runs a bundled program that calls `runGuestSuites`, prints its output, and expects it to pass. */
 export async function expectGuestSuites(vm: QemuHost, program: string, setup: string): Promise<void> {
-  // The suites take longer than one script may, so they run in the background.
+  expect(await runGuestProgram(vm, program, setup)).to.match(/ [1-9]\d* passing/);
+}
+
+/** Runs a bundled program with its arguments, and expects it to succeed. Prints and returns its output. */
+export async function runGuestProgram(vm: QemuHost, program: string, setup: string): Promise<string> {
+  // The programs take longer than one script may, so they run in the background.
   await vm.must(`
     ${setup}
     chmod 755 /suite/bun; uname -r >/run/suite.log
@@ -44,5 +50,5 @@ export async function expectGuestSuites(vm: QemuHost, program: string, setup: st
     output = log;
   }
   expect(status, output).to.equal("0");
-  expect(output).to.match(/ [1-9]\d* passing/);
+  return output;
 }

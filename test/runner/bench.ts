@@ -4,15 +4,15 @@ import { AGENT, SCALE } from "../bench/agent.ts";
 import { CONTAINER_START, VIP_ROUNDS } from "../bench/churn.ts";
 import { BURST, CHAIN, PLAIN } from "../bench/cni.ts";
 import { COMPOSE } from "../bench/compose.ts";
-import { NEW_CONNECTIONS } from "../bench/connections.ts";
 import { DNS_LOCAL } from "../bench/dns.ts";
 import { DNS_FORWARD } from "../bench/dns-forward.ts";
 import { DNS_NODE } from "../bench/dns-node.ts";
 import { DNS_UPDATE } from "../bench/dns-update.ts";
 import { DOCKER, DOCKER_NEWER } from "../bench/docker.ts";
-import { ENCRYPTION, ENCRYPTION_CPU } from "../bench/encryption.ts";
+import { ENCRYPTION, ENCRYPTION_KERNEL } from "../bench/encryption.ts";
 import { ENGINE_FAILOVER } from "../bench/engine-failover.ts";
 import { FAILOVER } from "../bench/failover.ts";
+import { FLOW_CACHE, FLOW_CACHE_FIREWALLS } from "../bench/flow-cache.ts";
 import { GROWTH } from "../bench/growth/growth.ts";
 import { IDLE } from "../bench/idle.ts";
 import { L7, L7_THROUGHPUT } from "../bench/l7.ts";
@@ -31,10 +31,9 @@ import { POLICY } from "../bench/policy.ts";
 import { REFUSALS } from "../bench/refusals.ts";
 import { formatMeasurement, HEAD, writeResults } from "../bench/report.ts";
 import { SHORT_NAMES, SHORT_NAMES_NEWER } from "../bench/short-names.ts";
-import { SHORTCUT } from "../bench/shortcut.ts";
 import { STARTUP } from "../bench/startup.ts";
 import { TRAFFIC } from "../bench/traffic.ts";
-import { TRAFFIC_CACHED, TUNNEL, TUNNEL_FLOWS, TUNNEL_FRAMES, TUNNEL_IPERF } from "../bench/tunnel.ts";
+import { TRAFFIC_CACHED, TUNNEL, TUNNEL_FRAMES, TUNNEL_IPERF } from "../bench/tunnel.ts";
 import { VIP_EVENT } from "../bench/vip-event.ts";
 import { VIP_IPVS } from "../bench/vip-ipvs.ts";
 import { VIP_LARGE } from "../bench/vip-large.ts";
@@ -60,13 +59,12 @@ const BENCHMARKS: readonly Benchmark[] = [
   REFUSALS,
   PEERS_PROGRAMMED,
   TUNNEL,
-  NEW_CONNECTIONS,
   TUNNEL_FRAMES,
-  TUNNEL_FLOWS,
-  SHORTCUT,
+  FLOW_CACHE,
+  FLOW_CACHE_FIREWALLS,
   TUNNEL_IPERF,
   ENCRYPTION,
-  ENCRYPTION_CPU,
+  ENCRYPTION_KERNEL,
   POLICY,
   TRAFFIC,
   TRAFFIC_CACHED,

@@ -15,5 +15,10 @@ export function firewallsMissing(): string | undefined {
 
 /** Gives a machine firewalld, ufw and D-Bus. Neither firewall is enabled yet. */
 export async function installFirewalls(machine: Machine): Promise<void> {
-  await machine.must(["bash", SETUP, FIREWALLS]);
+  await machine.must(listFirewallSetup());
+}
+
+/** Returns the command behind {@link installFirewalls}. It must run with a private /etc, /run and mount namespace. */
+export function listFirewallSetup(): string[] {
+  return ["bash", SETUP, FIREWALLS];
 }
