@@ -83,6 +83,8 @@ export interface Link {
   readonly peer: number | undefined;
   /** Set if `peer` is in another namespace. Links with the same ID lead to the same namespace. */
   readonly peerNetnsId?: number;
+  /** Set for a TUN link whose program exchanges offloaded packets with the kernel (IFF_VNET_HDR). */
+  readonly hasTunOffloads?: true;
   readonly vxlan:
     | { readonly vni: number; readonly port: number; readonly learning: boolean; readonly local: Ip | undefined }
     | undefined;

@@ -70,6 +70,7 @@ const IFLA_VXLAN_PROXY = 11;
 const IFLA_VXLAN_PORT = 15;
 const IFLA_VXLAN_LOCAL6 = 17;
 const IFLA_VXLAN_UDP_CSUM = 18;
+const IFLA_TUN_VNET_HDR = 5;
 const VETH_INFO_PEER = 1;
 const RTEXT_FILTER_SKIP_STATS = 8;
 const BR_STATE_FORWARDING = 3;
@@ -261,6 +262,8 @@ export function decodeLink({ payload }: Message): Link {
     master: optionalNumber(attributes.get(IFLA_MASTER), readU32),
     peer: optionalNumber(attributes.get(IFLA_LINK), readU32),
     ...(peerNetnsId !== undefined && { peerNetnsId }),
+    ...(kind === "tun" &&
+      readNested(info, IFLA_INFO_DATA).get(IFLA_TUN_VNET_HDR)?.[0] === 1 && { hasTunOffloads: true }),
     vxlan: kind === "vxlan" ? decodeVxlan(readNested(info, IFLA_INFO_DATA)) : undefined,
     bridge:
       kind === "bridge" ? decodeBridge(readNested(info, IFLA_INFO_DATA, BRIDGE_ATTRIBUTES), operState) : undefined,

@@ -60,6 +60,8 @@ export interface EncryptionReport {
   /** Undefined if there is no device. */
   readonly implementation: WireguardImplementation | undefined;
   readonly problem: EncryptionProblem | undefined;
+  /** Set if the device works, but on a slow version of wireguard-go. */
+  readonly notice?: EncryptionProblem;
   /** Every other node of the overlay, by node ID. */
   readonly peers: ReadonlyMap<string, PeerReport>;
 }

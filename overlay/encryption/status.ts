@@ -60,6 +60,8 @@ export interface EncryptionStatus {
   readonly implementation?: string;
   /** The reason why this node cannot encrypt. */
   readonly problem?: { readonly cause: string; readonly remedy: string };
+  /** Set if this node encrypts with a slow version of wireguard-go. */
+  readonly notice?: { readonly cause: string; readonly remedy: string };
   readonly nodes: readonly NodeEncryptionStatus[];
   /** Absent in the mode `off`. */
   readonly unencrypted?: Unencrypted;

@@ -89,7 +89,9 @@ describePeer("the tutorial on hosts that have only Docker", { programs: PROGRAMS
     for (const host of getPair().lan.hosts)
       await retry(async () => {
         const status = await host.must("NO_COLOR=1 script -qec 'stty cols 80; dcos-net status' /dev/null </dev/null");
-        expect(status.split(/\r?\n/).map((line) => line.replace(/;.*| \(.*\)/, ""))).to.deep.equal([
+        // The hosts have the test machine's wireguard-go, which can be old.
+        const summary = status.replace(/^ +- tunnel encryption: wireguard-go .*\r?\n(?: .*\r?\n)*/m, "");
+        expect(summary.split(/\r?\n/).map((line) => line.replace(/;.*| \(.*\)/, ""))).to.deep.equal([
           "healthy",
           "nodes       2 alive",
           "containers  2 in the cluster, 1 on this node",

@@ -3,7 +3,7 @@ import type { EncryptionStatus, NodeEncryptionStatus, PeerEncryption, PeerReason
 
 export interface EncryptionObservations {
   /** Absent while encryption is off. Omits the peers whose state may only be the result of a change in progress. */
-  readonly encryption?: (Pick<EncryptionStatus, "mode" | "problem"> & SettledPeers) | undefined;
+  readonly encryption?: (Pick<EncryptionStatus, "mode" | "problem" | "notice"> & SettledPeers) | undefined;
 }
 
 /** A missing route or probe response is a consequence of the peer's encryption state. */
@@ -34,6 +34,13 @@ export const ENCRYPTION_RULES: readonly DiagnosisRule<EncryptionObservations>[] 
         const impact = `local containers cannot reach containers on ${node.name}`;
         yield { ...describePeer(node, tunnel), ...(tunnel.state === "cut-off" && { severity: "failing", impact }) };
       }
+    },
+  },
+  {
+    kind: "encryption-slow",
+    severity: "notice",
+    *find({ encryption }) {
+      if (encryption?.notice !== undefined) yield { object: "tunnel encryption", ...encryption.notice };
     },
   },
   peerRule("nat-separated", ["separated"], ["cut-off"]),

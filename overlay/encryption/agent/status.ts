@@ -72,6 +72,7 @@ export function buildEncryptionStatus(source: StatusSource, inputs: StatusInputs
     appliedMode: report?.mode ?? "off",
     ...(report?.implementation && { implementation: report.implementation }),
     ...(problem && { problem }),
+    ...(report?.notice && { notice: report.notice }),
     nodes: entries.sort((a, b) => compareText(a.name, b.name) || compareText(a.id, b.id)),
   };
 }

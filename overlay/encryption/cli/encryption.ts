@@ -120,7 +120,7 @@ async function rotate(app: App, selector: string | undefined, options: RotateOpt
 }
 
 export function formatEncryption(status: EncryptionStatus): Line[] {
-  const { mode, port, nodes, problem } = status;
+  const { mode, port, nodes, problem, notice } = status;
   const summary = `Encryption: ${summarizeEncryption(status)}`;
   if (mode === "off" && nodes.every((node) => (node.mode ?? "off") === "off")) return [summary];
   const rows = nodes.map(({ name, self, alive, tunnel, ...node }) => [
@@ -141,6 +141,7 @@ export function formatEncryption(status: EncryptionStatus): Line[] {
     ...table(["NODE", "STATUS", "MODE", "IMPLEMENTATION", "TUNNEL", "PUBLIC KEY"], rows, { optional: ["PUBLIC KEY"] }),
     ...nodes.flatMap(describeNat),
     ...problems.map(({ cause, remedy }) => `! ${cause}; ${remedy}`),
+    ...(notice === undefined ? [] : [`- ${notice.cause}; ${notice.remedy}`]),
     ...(status.unencrypted === undefined ? [] : formatUnencrypted(status.unencrypted)),
   ];
 }

@@ -139,6 +139,7 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
 
 /** Commands that a test takes from the finding in its own way. */
 export const RUN_DIRECTLY: readonly (readonly [...Printed, file: string])[] = [
+  ["encryption-slow", "ip link delete", "test/kernel/wireguard-version.test.ts"],
   ["client-fails", "dcos-net trace", "test/cluster/canary-clients.test.ts"],
   ["claim-refused", "dcos-net binding add", "test/unit/services/claims/losses.test.ts"],
   ["name-taken", "dcos-net binding add", "test/unit/services/claims/losses.test.ts"],
@@ -157,5 +158,6 @@ export const RUN_DIRECTLY: readonly (readonly [...Printed, file: string])[] = [
 /** The kinds of findings whose remedy no test follows, with the reason. */
 export const NOT_FOLLOWED: Readonly<Record<string, string>> = {
   "definition-record-ignored": "only a future release can write a record that this release rejects",
+  "encryption-slow": "a test host with Debian 12's wireguard-go has neither a newer one nor the kernel module",
   "overlay-missing": "it ends with the overlay's first pass, before `status` can be sure to see it",
 };

@@ -9,9 +9,10 @@ import { systemClock } from "../../../../lib/clock.ts";
 import { hasErrno, NetError } from "../../../../lib/error.ts";
 import { pollUntil } from "../../../../lib/scheduling/poll.ts";
 import type { Files } from "../../../../lib/storage/files.ts";
-import { isWireguardLink, WIREGUARD_DEVICE } from "../../model.ts";
+import { type EncryptionProblem, isWireguardLink, WIREGUARD_DEVICE } from "../../model.ts";
 import { findEncryptionProblem, findWireguardGo } from "./support.ts";
 import { openUapi } from "./uapi.ts";
+import { findVersionNotice, readProcessVersion } from "./version.ts";
 
 /** wireguard-go has no option to change this directory. */
 const SOCKET_DIRECTORY = "/var/run/wireguard";
@@ -30,6 +31,8 @@ export class WireguardDevice {
    */
   readonly #initialName: string;
   readonly socketPath: string;
+  /** A TUN link ends with its process, so its index identifies the process. */
+  #process: { readonly link: number; readonly version: string | undefined } | undefined;
 
   constructor(kernel: Kernel, files: Files) {
     this.#kernel = kernel;
@@ -77,6 +80,18 @@ export class WireguardDevice {
 
   hasProcess(): boolean {
     return findListenerPid(this.socketPath) !== undefined;
+  }
+
+  /** Returns a notice if the device runs on a slow version of wireguard-go. */
+  async findNotice(): Promise<EncryptionProblem | undefined> {
+    const link = this.findLink();
+    if (link?.kind !== "tun") return undefined;
+    if (this.#process?.link !== link.index) {
+      const pid = findListenerPid(this.socketPath);
+      if (pid === undefined) return undefined;
+      this.#process = { link: link.index, version: await readProcessVersion(pid) };
+    }
+    return findVersionNotice(this.#process.version, link);
   }
 
   async remove(): Promise<void> {

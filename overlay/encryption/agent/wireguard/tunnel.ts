@@ -79,6 +79,7 @@ export class EncryptedTunnel implements RunningFeature {
   #implementation: Wireguard["implementation"] | undefined;
   #configuration: Configuration | undefined;
   #deviceProblem: EncryptionProblem | undefined;
+  #notice: EncryptionProblem | undefined;
   #report: EncryptionReport | undefined;
   #lastPassAt = 0;
   #isStopped = false;
@@ -196,6 +197,10 @@ export class EncryptedTunnel implements RunningFeature {
     this.#paths.setPeers(known.isComplete ? nodes : [...new Set([...nodes, ...this.#paths.states.keys()])], NO_NODES);
     this.#deviceProblem = undefined;
     this.#publish();
+    // The notice comes last, because traffic must not wait for it.
+    const previous = this.#notice;
+    this.#notice = await this.#device.findNotice();
+    if (this.#notice?.cause !== previous?.cause) this.#publish();
   }
 
   /** Returns true if the device must remain although encryption is off. */
@@ -226,6 +231,7 @@ export class EncryptedTunnel implements RunningFeature {
   #forgetDevice(): void {
     this.#linkIndex = undefined;
     this.#implementation = undefined;
+    this.#notice = undefined;
     this.#configuration = undefined;
     this.#paths = new PeerPaths(this.#mode);
     this.#publish();
@@ -351,6 +357,7 @@ export class EncryptedTunnel implements RunningFeature {
       mode: mode ?? "off",
       implementation: this.#implementation,
       problem,
+      ...(this.#notice && { notice: this.#notice }),
       peers: new Map(others.map(({ name }) => [name, describePeer(name)])),
     };
   }
@@ -382,7 +389,10 @@ function isSameReport(a: EncryptionReport | undefined, b: EncryptionReport | und
     );
   };
   const isSameDevice =
-    a.mode === b.mode && a.implementation === b.implementation && a.problem?.cause === b.problem?.cause;
+    a.mode === b.mode &&
+    a.implementation === b.implementation &&
+    a.problem?.cause === b.problem?.cause &&
+    a.notice?.cause === b.notice?.cause;
   return isSameDevice && a.peers.size === b.peers.size && a.peers.entries().every(isSamePeer);
 }
 

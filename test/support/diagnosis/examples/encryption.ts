@@ -1,4 +1,5 @@
 import type { EncryptionObservations } from "../../../../overlay/encryption/agent/rules.ts";
+import { findVersionNotice } from "../../../../overlay/encryption/agent/wireguard/version.ts";
 import type { PeerEncryption } from "../../../../overlay/encryption/status.ts";
 
 const CHECK = "run `dcos-net status` on n2";
@@ -6,6 +7,7 @@ const NO_PROGRAM = {
   cause: "the kernel has no WireGuard module, and wireguard-go is not installed",
   remedy: "install the wireguard-go package, or use a kernel with WireGuard (Linux 5.6 or later)",
 };
+const OLD_PROGRAM = findVersionNotice("0.0.20220316", {});
 const BLOCKED = {
   reason: "no-response",
   cause: "n2 does not respond through WireGuard",
@@ -28,6 +30,7 @@ export const ENCRYPTION_EXAMPLES: Readonly<Record<string, readonly EncryptionObs
     encryption: { mode, nodes: [], problem: NO_PROGRAM },
   })),
   "encryption-blocked": [withPeer({ state: "plaintext", ...BLOCKED }), withPeer({ state: "cut-off", ...BLOCKED })],
+  "encryption-slow": [{ encryption: { mode: "required", nodes: [], ...(OLD_PROGRAM && { notice: OLD_PROGRAM }) } }],
   "nat-separated": [
     withPeer({
       state: "cut-off",
