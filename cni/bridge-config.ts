@@ -57,6 +57,8 @@ export interface BridgeConfig {
   readonly dns: ResultDns | undefined;
   /** dcos-net extension: set by the agent for overlays that are isolated, closed or under policy. */
   readonly guard?: NetworkGuard;
+  /** dcos-net extension: set by the agent if the flow cache needs a clsact qdisc on the host-side veth. */
+  readonly clsact?: true;
 }
 
 const asMtu = asInteger(0, 65535);
@@ -94,6 +96,7 @@ export function readBridgeConfig(config: ConfigObject, request: RuntimeRequest, 
     ipam: readIpam(config),
     dns: readDns(config),
     ...(guard && { guard }),
+    ...(optional(child(config, "dcosNet"), "clsact", asFlag) && { clsact: true }),
   };
   rejectConflictingOptions(parsed);
   return parsed;

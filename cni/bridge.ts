@@ -30,6 +30,8 @@ import { checkConvertible, EMPTY_RESULT, type Result } from "./result.ts";
 import { requireNetns } from "./sandbox.ts";
 
 const loadRare = () => require("./rare.ts") as typeof import("./rare.ts");
+/** Only kernels without tcx need this code, so it is not part of the chunk that every overlay loads. */
+const loadEarlyQdisc = () => require("./early-qdisc.ts") as typeof import("./early-qdisc.ts");
 
 /**
  * Creates a bridge plugin. With `isAllInOne`, the plugin also handles port mappings and the `bandwidth` capability.
@@ -121,6 +123,7 @@ function attach(
   // From here on, the rollback is a release, which keeps the leases for as long as the link exists.
   undo.length = 0;
   undo.push(() => loadRare().releaseAttachment(host, record, [() => deleteVethPair(host, container, call)]));
+  if (config.clsact) loadEarlyQdisc().prepareForFlowCache(kernel, pair.name, call.config);
   joinBridge(kernel, pair.name, call, bridge, config);
   const allocation = earlyAllocation ?? allocate();
   if (allocatesAfterLink) configureGateway(call, host, config, allocation);

@@ -31,6 +31,7 @@ export interface DriverDependencies extends HostPortContext, Pick<Services, "fil
   readonly serviceRanges?: () => readonly Prefix[];
   /** Reads the `docker_reported_ports` setting. */
   readonly reportedPorts?: NetworkDependencies["reportedPorts"];
+  readonly needsClsact?: NetworkDependencies["needsClsact"];
   /** Returns Docker's root directory, such as `/proc/812/root`, if the engine has its own mount namespace. */
   readonly findEngineRoot?: () => string | undefined;
   /** Creates a cluster network and resolves once this node has applied it. */
@@ -114,6 +115,7 @@ export class DockerDriver {
       gateways: this.gateways,
       hostnames: this.hostnames,
       reportedPorts: dependencies.reportedPorts ?? (() => "projects"),
+      needsClsact: dependencies.needsClsact ?? (() => false),
       bridgeDefaults,
       awaitGatewayNetwork,
       checkStaticAddress: async (overlay, ip) => dependencies.checkStaticAddress?.(overlay, ip),

@@ -1,5 +1,6 @@
 import { hostMac } from "../firewall/mac.ts";
 import type { Kernel, Link, LinkLookup, Mac, Operation } from "../kernel/kernel.ts";
+import { addEarlyQdisc } from "../kernel/links/early-qdisc.ts";
 import { formatMac, ipBytes, type Prefix } from "../lib/address.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 
@@ -15,6 +16,8 @@ export interface VethSpec {
   readonly mtu: number;
   /** Blocks traffic between containers on the bridge. */
   readonly isolated: boolean;
+  /** Gives the host end a clsact qdisc for the flow cache. */
+  readonly clsact?: boolean;
 }
 
 /** Derives the host-side veth name from the endpoint ID, so that cleanup needs no record. */
@@ -42,6 +45,7 @@ export function ensurePair(kernel: Kernel, spec: VethSpec): boolean {
     if (link !== undefined) removePartialPair(kernel, name, link.mac, link.alias);
     kernel.apply([buildVethOperation(spec)]);
   }
+  if (spec.clsact) addEarlyQdisc(kernel, name);
   attachToBridge(kernel, name, spec);
   return true;
 }

@@ -80,6 +80,8 @@ export interface NetworkDependencies extends HostPortContext, Pick<Services, "fi
   readonly gateways: GatewayTakeover;
   readonly hostnames: OwnHostnames;
   readonly reportedPorts: () => ReportedPorts;
+  /** Returns true if the flow cache needs a clsact qdisc on an overlay's ports. */
+  readonly needsClsact: () => boolean;
   /** Must not call Docker's API. */
   readonly bridgeDefaults: () => BridgeDefaults;
   /**
@@ -482,7 +484,8 @@ export class NetworkDriver {
     // If the bridge is up, leave its addresses and sysctls to the repair loop, because every query here waits for the
     // kernel's global network configuration (RTNL) lock.
     if (kernel.link(bridge)?.up !== true) ensureBridge(kernel, buildBridgeSpec(network, mtu));
-    ensurePair(kernel, { endpoint: endpoint.id, bridge, mac: endpoint.mac, mtu, isolated });
+    const clsact = network.isLocal !== true && this.#dependencies.needsClsact();
+    ensurePair(kernel, { endpoint: endpoint.id, bridge, mac: endpoint.mac, mtu, isolated, clsact });
   }
 
   #requireNetwork({ network }: EndpointRequest): NetworkRecord {

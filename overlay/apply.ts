@@ -59,6 +59,8 @@ export interface OverlayOptions {
   readonly scope?: () => OverlayScope;
   /** Returns the current choice of tunnels, or undefined if the node has only VXLAN. */
   readonly encryption?: () => EncryptedRouting | undefined;
+  /** Called for a new VXLAN device, before it has addresses and routes. */
+  readonly onTunnelCreated?: (dev: string) => void;
   /** Called just before and just after the routes to `destinations` move between the two tunnels. */
   readonly onTunnelSwitch?: (destinations: readonly Prefix[]) => void;
   /** The elements of the isolation table that change with the tasks. By default, no service is shared. */
@@ -370,6 +372,9 @@ export class OverlayReconciler {
       attempt(failures, "set up isolation", () => this.#isolate(plan, desired));
     }
     failures.push(...applyOperations(kernel, plan.links));
+    for (const step of plan.links) {
+      if (step.do === "link.add" && step.link.kind === "vxlan") this.#options.onTunnelCreated?.(step.link.name);
+    }
     for (const sysctl of plan.sysctls) attempt(failures, `set ${sysctl.path}`, () => this.#setSysctl(sysctl));
     failures.push(...applyOperations(kernel, plan.local));
     const isLocalReady = failures.length === 0;

@@ -14,6 +14,8 @@ export interface ContainerServices {
   /** The file from which the plugin reads the name servers for Mesos tasks. */
   readonly taskDnsFile?: string;
   readonly mesosAgent?: MesosAgentPort | undefined;
+  /** True if each host-side veth needs a clsact qdisc for the flow cache. */
+  readonly clsact?: boolean;
 }
 
 /** Higher than the kernel's default metrics, so that the default route of an open network takes precedence. */
@@ -64,7 +66,12 @@ export function generateCniFiles(
     const routes = [...plugin.ipam.routes, ...buildExecutorRoutes(network, services)];
     // Mesos accepts the file only if the IPAM plugin exists, and `dcos-ipam` is always installed with `dcos`.
     const mesosPlugin = { ...plugin, ipam: { ...plugin.ipam, type: "dcos-ipam", routes } };
-    const dcosNet = { ...OWNERSHIP_MARKER.dcosNet, ...plugin.dcosNet, taskDnsFile: services?.taskDnsFile };
+    const dcosNet = {
+      ...OWNERSHIP_MARKER.dcosNet,
+      ...plugin.dcosNet,
+      taskDnsFile: services?.taskDnsFile,
+      ...(services?.clsact && { clsact: true }),
+    };
     files.set(`${network.name}.conf`, formatJson({ name: network.name, ...mesosPlugin, dcosNet }));
     // Disable GC: runtimes share this network and would collect each other's containers.
     files.set(
@@ -82,11 +89,16 @@ export function generateCniFiles(
 
 function buildNameSettings(
   { access, guard }: LocalNetwork,
-  { recordDirectory: directory, nameservers }: ContainerServices,
+  { recordDirectory: directory, nameservers, clsact }: ContainerServices,
 ) {
   return {
     capabilities: { ...CAPABILITIES, aliases: true },
-    dcosNet: { names: { directory, nameservers }, ...(access && { closed: true }), ...(guard && { guard }) },
+    dcosNet: {
+      names: { directory, nameservers },
+      ...(access && { closed: true }),
+      ...(guard && { guard }),
+      ...(clsact && { clsact }),
+    },
   };
 }
 

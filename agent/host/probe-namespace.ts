@@ -4,6 +4,7 @@ import { readRuntimeRequest } from "../../cni/request.ts";
 import { EMPTY_RESULT } from "../../cni/result.ts";
 import { containerMac, hostMac } from "../../firewall/mac.ts";
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
+import { addEarlyQdisc } from "../../kernel/links/early-qdisc.ts";
 import { inNewNetns, openCurrentNetns } from "../../kernel/netns/netns.ts";
 import { formatIp, type Ip, type Prefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
@@ -21,6 +22,8 @@ export interface NamespaceLink {
   readonly bridge: string;
   readonly mtu: number;
   readonly ips: readonly { readonly address: Prefix; readonly gateway: Ip }[];
+  /** Gives the host's end a clsact qdisc for the flow cache. */
+  readonly clsact?: boolean;
 }
 
 /**
@@ -75,6 +78,7 @@ function connectNamespace(host: Kernel, inner: Kernel, netns: Netns, spec: Names
   const mac = containerMac(`${link} ${ips[0] && formatIp(ips[0].address.ip)}`);
   const peer = { name: INTERFACE, mtu, mac, netns };
   host.apply([{ do: "link.add", link: { kind: "veth", name: link, mac: hostMac(link), mtu, peer } }]);
+  if (spec.clsact) addEarlyQdisc(host, link);
   joinBridge(host, link, { network, containerId: link, ifname: INTERFACE }, bridge, config, link);
   inner.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
   const routes = ips.map(({ gateway }) => ({ dst: DEFAULT_ROUTE[gateway.family] }));

@@ -3,6 +3,7 @@ import type { Config } from "../../agent/config/config.ts";
 import { ENGINE_CONTAINERS } from "../../agent/contracts/containers.ts";
 import type { RunningFeature } from "../../agent/feature.ts";
 import { followDaemonOptions } from "../../agent/host/docker-daemon.ts";
+import { needsEarlyQdisc } from "../../agent/host/early-qdisc.ts";
 import { createEngineRootFinder } from "../../agent/host/engine-root.ts";
 import { findPortHolder } from "../../agent/host/port-holder.ts";
 import { listListeningSockets } from "../../agent/host/socket-table.ts";
@@ -96,6 +97,7 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
     findEngineRoot: createEngineRootFinder(config.docker_socket, clock),
     serviceRanges: () => listServiceRanges(config),
     reportedPorts: () => config.docker_reported_ports,
+    needsClsact: () => needsEarlyQdisc(config, kernel),
     createClusterNetwork: dependencies.createClusterNetwork,
     checkStaticAddress: dependencies.checkStaticAddress,
     bridgeDefaults,

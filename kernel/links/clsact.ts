@@ -105,8 +105,13 @@ export function listAllFilters(socket: Netlink, link: LinkId): Filter[] {
 export function putFilters(socket: Netlink, link: LinkId, filters: readonly WantedFilter[]): void {
   if (filters.length === 0) return;
   const writes = filters.map((filter) => encodeFilter(link, filter));
-  send(socket, link, [encodeClsact(RTM.newQdisc, NLM_F_CREATE | NLM_F_EXCL, link)], ["EEXIST"]);
+  addClsact(socket, link);
   send(socket, link, writes, []);
+}
+
+/** Does nothing if the link already has a clsact or an `ingress` qdisc. */
+export function addClsact(socket: Netlink, link: LinkId): void {
+  send(socket, link, [encodeClsact(RTM.newQdisc, NLM_F_CREATE | NLM_F_EXCL, link)], ["EEXIST"]);
 }
 
 export function deleteFilters(socket: Netlink, link: LinkId, filters: readonly FilterId[]): void {

@@ -3,6 +3,7 @@ import { HAS_CLOSED_NETWORK } from "../../agent/contracts/packet-path.ts";
 import { DirectoryChanges } from "../../agent/directory-changes.ts";
 import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
 import { type ErrorSummary, summarizeError } from "../../agent/health/error-summary.ts";
+import { needsEarlyQdisc } from "../../agent/host/early-qdisc.ts";
 import type { SlotValues } from "../../agent/http/state-slot.ts";
 import type { Repair } from "../../agent/status/status-file.ts";
 import type { EncryptedRouting } from "../../cluster/networks/applied.ts";
@@ -10,6 +11,7 @@ import { listDnsAddresses, listUsableNameServers } from "../../cluster/networks/
 import { overlayScopeOf } from "../../cluster/networks/scope.ts";
 import type { ClusterSource, KnownCluster } from "../../cluster/source.ts";
 import { mesosTaskDnsPath } from "../../cni/mesos-task-dns-file.ts";
+import { addEarlyQdisc } from "../../kernel/links/early-qdisc.ts";
 import { describeOperation } from "../../kernel/netlink/encode.ts";
 import { type Family, formatPrefix, hostPrefix, type Prefix } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
@@ -132,7 +134,7 @@ export class RunningOverlay implements RunningFeature {
     this.#cniChanges = changes;
     this.#savedAllocated = readAllocated(files, config.state_dir);
     const cni = profileOf(config).containers ? { dir: config.cni_dir, dataDir: config.data_dir, changes } : undefined;
-    const services = followContainerServices(config);
+    const services = followContainerServices(config, kernel);
     this.#reconciler = new OverlayReconciler({
       kernel,
       files,
@@ -143,6 +145,9 @@ export class RunningOverlay implements RunningFeature {
       narrow: () => this.#pathMtus(),
       scope: () => overlayScopeOf(config),
       encryption: () => dependencies.wireguard?.()?.routing,
+      onTunnelCreated(dev) {
+        if (services().clsact) addEarlyQdisc(kernel, dev);
+      },
       onTunnelSwitch: (destinations) => dependencies.wireguard?.()?.preserveConnections(destinations),
       ...(dependencies.serviceSets && { serviceSets: dependencies.serviceSets }),
       guards: () => dependencies.guards?.() ?? [],
@@ -415,16 +420,17 @@ function describeChanges({ plan, filesWritten, filesRemoved }: OverlayReport): s
 }
 
 /** Returns a function that describes the node's services for the CNI files and the isolation rules. */
-function followContainerServices(config: Config): () => ContainerServices {
+function followContainerServices(config: Config, kernel: OverlayOptions["kernel"]): () => ContainerServices {
   // The arguments are the settings that can change without a restart.
-  const describe = memoLast((_pool4: string, _pool6: string, _access: string) => ({
+  const describe = memoLast((_pool4: string, _pool6: string, _access: string, _flowCache: string) => ({
     recordDirectory: recordDirectory(config.run_dir),
     nameservers: listUsableNameServers(config),
     taskDnsFile: mesosTaskDnsPath(config.state_dir),
     ranges: listServiceRanges(config),
     mesosAgent: findMesosAgentPort(config),
+    clsact: needsEarlyQdisc(config, kernel),
   }));
-  return () => describe(config.l4lb_pool, config.l4lb_pool6, config.mesos_agent_access);
+  return () => describe(config.l4lb_pool, config.l4lb_pool6, config.mesos_agent_access, config.flow_cache);
 }
 
 /** Returns undefined on a host without nftables. */

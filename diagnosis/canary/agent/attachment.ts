@@ -1,4 +1,5 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
+import { needsEarlyQdisc } from "../../../agent/host/early-qdisc.ts";
 import { INTERFACE, type NamespaceLink, ProbeNamespace } from "../../../agent/host/probe-namespace.ts";
 import { CANARY_NAME } from "../../../firewall/agent-ports.ts";
 import { addFirewall } from "../../../firewall/firewall.ts";
@@ -14,13 +15,13 @@ import { CANARY_PORT, serveEcho } from "./echo.ts";
 import { removeCanaryFirewall } from "./resources.ts";
 
 /** The desired attachment. Any change replaces the namespace. */
-export interface AttachmentSpec extends Omit<NamespaceLink, "link"> {
+export interface AttachmentSpec extends Omit<NamespaceLink, "link" | "clsact"> {
   readonly unmasqueraded: readonly Prefix[];
   /** The address of the host port. The tunnel endpoint keeps the port inside the cluster. */
   readonly hostIp: Ip;
 }
 
-type Host = Pick<FeatureContext, "kernel" | "files" | "clock">;
+type Host = Pick<FeatureContext, "config" | "kernel" | "files" | "clock">;
 
 /** The canary's namespace on an overlay's bridge, with its firewall entries and echo server. */
 export class CanaryAttachment {
@@ -43,7 +44,8 @@ export class CanaryAttachment {
     this.spec = spec;
     this.#records = new FirewallRecords(host.kernel, host.files);
     removeCanaryFirewall(host);
-    this.#namespace = new ProbeNamespace(host.kernel, { ...spec, link: CANARY_NAME });
+    const clsact = needsEarlyQdisc(host.config, host.kernel);
+    this.#namespace = new ProbeNamespace(host.kernel, { ...spec, link: CANARY_NAME, clsact });
     this.path = `/proc/${process.pid}/fd/${this.#namespace.netns.descriptor}`;
     this.kernel = this.#namespace.kernel;
     try {

@@ -38,6 +38,22 @@ function parsed(dataDir: string | undefined, name: string): Record<string, unkno
 }
 
 describe("the CNI configuration of an overlay", () => {
+  it("requests a clsact qdisc in both files, and only if the flow cache needs one", () => {
+    for (const clsact of [true, false]) {
+      const files = generateCniFiles([NETWORK], undefined, {
+        recordDirectory: "/run",
+        nameservers: [],
+        ranges: [],
+        clsact,
+      });
+      const plugins = [
+        JSON.parse(files.get("dcos.conf") ?? ""),
+        JSON.parse(files.get("dcos-net.conflist") ?? "").plugins[0],
+      ];
+      for (const { dcosNet } of plugins) expect(dcosNet.clsact).to.equal(clsact || undefined);
+    }
+  });
+
   it("gives only Mesos tasks the DNS file and a default route on an internal network", () => {
     const mesosAgent = { address: "10.0.0.5", port: 5051, isOpen: false };
     const services = { recordDirectory: "/run", nameservers: [], ranges: [], taskDnsFile: "/dns.json", mesosAgent };

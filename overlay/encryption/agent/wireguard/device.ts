@@ -2,6 +2,7 @@ import { identifyProcess, isAlive, terminateProcesses } from "../../../../agent/
 import { isSystemdHost, moveToScope } from "../../../../agent/host/systemd.ts";
 import type { Kernel, Link } from "../../../../kernel/kernel.ts";
 import { addAlternativeName } from "../../../../kernel/links/altname.ts";
+import { addEarlyQdisc } from "../../../../kernel/links/early-qdisc.ts";
 import type { Wireguard } from "../../../../kernel/links/wireguard.ts";
 import { hasKernelWireguard, openKernelWireguard } from "../../../../kernel/links/wireguard-netlink.ts";
 import { findListenerPid } from "../../../../kernel/sockets/peer.ts";
@@ -61,9 +62,14 @@ export class WireguardDevice {
   }
 
   /** Replaces any remains of an earlier device with a new device that is up and has no configuration. */
-  async create(): Promise<Wireguard> {
+  async create({ clsact = false } = {}): Promise<Wireguard> {
     await this.remove();
-    if (!hasKernelWireguard(this.#kernel)) return this.#startProcess();
+    const wireguard = hasKernelWireguard(this.#kernel) ? this.#addKernelLink() : await this.#startProcess();
+    if (clsact) addEarlyQdisc(this.#kernel, WIREGUARD_DEVICE);
+    return wireguard;
+  }
+
+  #addKernelLink(): Wireguard {
     this.#kernel.apply([{ do: "link.add", link: { kind: "wireguard", name: WIREGUARD_DEVICE, alias: ALIAS } }]);
     this.bringUp();
     return openKernelWireguard(this.#kernel, WIREGUARD_DEVICE);

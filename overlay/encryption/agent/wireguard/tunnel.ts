@@ -1,5 +1,6 @@
 import { removeUnused } from "../../../../agent/cleanup/resource.ts";
 import type { FeatureContext, RunningFeature } from "../../../../agent/feature.ts";
+import { needsEarlyQdisc } from "../../../../agent/host/early-qdisc.ts";
 import { isOnLink } from "../../../../cluster/membership/own-address.ts";
 import type { AppliedOverlay, EncryptedRouting, EncryptionSetup } from "../../../../cluster/networks/applied.ts";
 import { type Cluster, type ClusterNode, vtepName } from "../../../../cluster/networks/cluster.ts";
@@ -211,12 +212,12 @@ export class EncryptedTunnel implements RunningFeature {
   }
 
   async #ensureDevice(): Promise<Wireguard> {
-    const { config, files, log } = this.#options;
+    const { config, kernel, files, log } = this.#options;
     let wireguard = this.#device.open();
     if (wireguard === undefined) {
       this.#forgetDevice();
       files.write(markerPath(config.run_dir), "");
-      wireguard = await this.#device.create();
+      wireguard = await this.#device.create({ clsact: needsEarlyQdisc(config, kernel) });
       log.info("WireGuard device created", { implementation: wireguard.implementation });
     }
     const link = this.#device.findLink();
