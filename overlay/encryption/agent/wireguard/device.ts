@@ -2,6 +2,7 @@ import { identifyProcess, isAlive, terminateProcesses } from "../../../../agent/
 import { isSystemdHost, moveToScope } from "../../../../agent/host/systemd.ts";
 import type { Kernel, Link } from "../../../../kernel/kernel.ts";
 import { addAlternativeName } from "../../../../kernel/links/altname.ts";
+import { addEarlyQdisc } from "../../../../kernel/links/early-qdisc.ts";
 import type { Wireguard } from "../../../../kernel/links/wireguard.ts";
 import { hasKernelWireguard, openKernelWireguard } from "../../../../kernel/links/wireguard-netlink.ts";
 import { findListenerPid } from "../../../../kernel/sockets/peer.ts";
@@ -9,9 +10,10 @@ import { systemClock } from "../../../../lib/clock.ts";
 import { hasErrno, NetError } from "../../../../lib/error.ts";
 import { pollUntil } from "../../../../lib/scheduling/poll.ts";
 import type { Files } from "../../../../lib/storage/files.ts";
-import { isWireguardLink, WIREGUARD_DEVICE } from "../../model.ts";
+import { type EncryptionProblem, isWireguardLink, WIREGUARD_DEVICE } from "../../model.ts";
 import { findEncryptionProblem, findWireguardGo } from "./support.ts";
 import { openUapi } from "./uapi.ts";
+import { findVersionNotice, readProcessVersion } from "./version.ts";
 
 /** wireguard-go has no option to change this directory. */
 const SOCKET_DIRECTORY = "/var/run/wireguard";
@@ -30,6 +32,8 @@ export class WireguardDevice {
    */
   readonly #initialName: string;
   readonly socketPath: string;
+  /** A TUN link ends with its process, so its index identifies the process. */
+  #process: { readonly link: number; readonly version: string | undefined } | undefined;
 
   constructor(kernel: Kernel, files: Files) {
     this.#kernel = kernel;
@@ -58,9 +62,14 @@ export class WireguardDevice {
   }
 
   /** Replaces any remains of an earlier device with a new device that is up and has no configuration. */
-  async create(): Promise<Wireguard> {
+  async create({ clsact = false } = {}): Promise<Wireguard> {
     await this.remove();
-    if (!hasKernelWireguard(this.#kernel)) return this.#startProcess();
+    const wireguard = hasKernelWireguard(this.#kernel) ? this.#addKernelLink() : await this.#startProcess();
+    if (clsact) addEarlyQdisc(this.#kernel, WIREGUARD_DEVICE);
+    return wireguard;
+  }
+
+  #addKernelLink(): Wireguard {
     this.#kernel.apply([{ do: "link.add", link: { kind: "wireguard", name: WIREGUARD_DEVICE, alias: ALIAS } }]);
     this.bringUp();
     return openKernelWireguard(this.#kernel, WIREGUARD_DEVICE);
@@ -77,6 +86,18 @@ export class WireguardDevice {
 
   hasProcess(): boolean {
     return findListenerPid(this.socketPath) !== undefined;
+  }
+
+  /** Returns a notice if the device runs on a slow version of wireguard-go. */
+  async findNotice(): Promise<EncryptionProblem | undefined> {
+    const link = this.findLink();
+    if (link?.kind !== "tun") return undefined;
+    if (this.#process?.link !== link.index) {
+      const pid = findListenerPid(this.socketPath);
+      if (pid === undefined) return undefined;
+      this.#process = { link: link.index, version: await readProcessVersion(pid) };
+    }
+    return findVersionNotice(this.#process.version, link);
   }
 
   async remove(): Promise<void> {

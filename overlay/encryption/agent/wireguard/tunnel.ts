@@ -1,5 +1,6 @@
 import { removeUnused } from "../../../../agent/cleanup/resource.ts";
 import type { FeatureContext, RunningFeature } from "../../../../agent/feature.ts";
+import { needsEarlyQdisc } from "../../../../agent/host/early-qdisc.ts";
 import { isOnLink } from "../../../../cluster/membership/own-address.ts";
 import type { AppliedOverlay, EncryptedRouting, EncryptionSetup } from "../../../../cluster/networks/applied.ts";
 import { type Cluster, type ClusterNode, vtepName } from "../../../../cluster/networks/cluster.ts";
@@ -79,6 +80,7 @@ export class EncryptedTunnel implements RunningFeature {
   #implementation: Wireguard["implementation"] | undefined;
   #configuration: Configuration | undefined;
   #deviceProblem: EncryptionProblem | undefined;
+  #notice: EncryptionProblem | undefined;
   #report: EncryptionReport | undefined;
   #lastPassAt = 0;
   #isStopped = false;
@@ -196,6 +198,10 @@ export class EncryptedTunnel implements RunningFeature {
     this.#paths.setPeers(known.isComplete ? nodes : [...new Set([...nodes, ...this.#paths.states.keys()])], NO_NODES);
     this.#deviceProblem = undefined;
     this.#publish();
+    // The notice comes last, because traffic must not wait for it.
+    const previous = this.#notice;
+    this.#notice = await this.#device.findNotice();
+    if (this.#notice?.cause !== previous?.cause) this.#publish();
   }
 
   /** Returns true if the device must remain although encryption is off. */
@@ -206,12 +212,12 @@ export class EncryptedTunnel implements RunningFeature {
   }
 
   async #ensureDevice(): Promise<Wireguard> {
-    const { config, files, log } = this.#options;
+    const { config, kernel, files, log } = this.#options;
     let wireguard = this.#device.open();
     if (wireguard === undefined) {
       this.#forgetDevice();
       files.write(markerPath(config.run_dir), "");
-      wireguard = await this.#device.create();
+      wireguard = await this.#device.create({ clsact: needsEarlyQdisc(config, kernel) });
       log.info("WireGuard device created", { implementation: wireguard.implementation });
     }
     const link = this.#device.findLink();
@@ -226,6 +232,7 @@ export class EncryptedTunnel implements RunningFeature {
   #forgetDevice(): void {
     this.#linkIndex = undefined;
     this.#implementation = undefined;
+    this.#notice = undefined;
     this.#configuration = undefined;
     this.#paths = new PeerPaths(this.#mode);
     this.#publish();
@@ -351,6 +358,7 @@ export class EncryptedTunnel implements RunningFeature {
       mode: mode ?? "off",
       implementation: this.#implementation,
       problem,
+      ...(this.#notice && { notice: this.#notice }),
       peers: new Map(others.map(({ name }) => [name, describePeer(name)])),
     };
   }
@@ -382,7 +390,10 @@ function isSameReport(a: EncryptionReport | undefined, b: EncryptionReport | und
     );
   };
   const isSameDevice =
-    a.mode === b.mode && a.implementation === b.implementation && a.problem?.cause === b.problem?.cause;
+    a.mode === b.mode &&
+    a.implementation === b.implementation &&
+    a.problem?.cause === b.problem?.cause &&
+    a.notice?.cause === b.notice?.cause;
   return isSameDevice && a.peers.size === b.peers.size && a.peers.entries().every(isSamePeer);
 }
 
