@@ -55,6 +55,7 @@ export interface IsolationOptions {
   readonly mesosAgent?: MesosAgentPort | undefined;
   /** True if encryption is required. */
   readonly isEncrypted?: boolean;
+  readonly wireguardPort?: number | undefined;
 }
 
 const REFUSE = goto("refuse");

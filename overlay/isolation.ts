@@ -105,7 +105,7 @@ export function buildIsolationCommands(
   const claimed = overlays.flatMap((overlay) => overlay.claimed ?? []);
   const general = [
     ...(lan === undefined ? [] : buildLanCommands(lan, claimed)),
-    ...(options.isEncrypted ? buildBackendCommands(overlays) : []),
+    ...(options.isEncrypted ? buildBackendCommands(overlays, options.wireguardPort) : []),
   ];
   const specific = [...buildIsolatedCommands(overlays, nodes), ...buildClosedCommands(overlays)];
   if (specific.length === 0) return general.length === 0 ? [] : [table, ...buildServiceSets(), ...general];

@@ -196,7 +196,7 @@ export function* computeDesiredStateInSteps(input: DesiredStateInput): Steps<Des
       claims,
       listTunnelDevices(cluster.vni),
       cluster.nodes,
-      { ...input.isolation, isEncrypted },
+      { ...input.isolation, isEncrypted, wireguardPort: encryption?.port },
       input.lan,
     ),
     networks: own

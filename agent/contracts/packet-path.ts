@@ -21,8 +21,8 @@ export const NAT_USERS = new ExtensionPoint<(state: object) => boolean>();
 /** The flow cache, which repeats the verdicts of nftables for flows that conntrack does not know. */
 export interface CachedVerdicts {
   /**
-   * Call this after a rule has become stricter for traffic within a network. It resolves once conntrack has the flows of
-   * these addresses, or all flows by default, and nftables judges their next packets.
+   * Call this after a rule has become stricter for traffic within a network. It resolves once conntrack has the flows
+   * of these addresses, or all flows by default, and nftables judges their next packets.
    */
   retire(addresses?: ReadonlySet<string>): Promise<void>;
   /** Returns true if the cache has the flow whose client sends this tuple. */

@@ -1,5 +1,6 @@
 import { HOOKS } from "../../kernel/packet-path/hooks.ts";
 import { MARKS } from "../../kernel/packet-path/identifiers.ts";
+import { PORTS } from "../../kernel/packet-path/rules/agent-fields.ts";
 import { hasDirection, hasMark, setMark } from "../../kernel/packet-path/rules/agent-statements.ts";
 import { DESTINATION, OUTPUT_LINK } from "../../kernel/packet-path/rules/fields.ts";
 import { accept, goto, is, masquerade } from "../../kernel/packet-path/rules/statements.ts";
@@ -25,12 +26,14 @@ export const BACKEND_CHAIN = "mark_backend";
  * backend keeps its address, so a port that is bound to one address works, and its node needs no rules. The client gets
  * the tunnel address, which makes the replies use the tunnel too.
  */
-export function buildBackendCommands(overlays: readonly FilteredOverlay[]): Command[] {
+export function buildBackendCommands(overlays: readonly FilteredOverlay[], port: number | undefined): Command[] {
   const mark = setMark(MARKS.tunnel);
   const entry = [[hasDirection("original"), goto(BACKEND_CHAIN)]];
   return [
     ...FAMILIES.map((family) => addRangeSet("tunneled", family, listRanges(family, overlays))),
     ...defineChain(BACKEND_CHAIN, [
+      // Most packets in this chain are WireGuard's own.
+      ...(port === undefined ? [] : [[is(PORTS.udp.source, port), is(PORTS.udp.destination, port), accept]]),
       ...ifInSet([DESTINATION], "tunneled", accept),
       ...matchVip(mark),
       ...ifInSet(REQUEST.service, "direct", mark),

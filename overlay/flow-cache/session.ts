@@ -14,7 +14,7 @@ import { Links } from "./links.ts";
 import { Peers } from "./peers.ts";
 import type { Survey } from "./sites/survey.ts";
 
-/** The programs stop this long after the last examination, so a dead or hung agent cannot miss a new rule for longer. */
+/** The programs stop this long after the last examination, which limits how long a hung agent misses a rule. */
 const DEADLINE_MS = 3000;
 /** The interval of the counts, and the shorter one while the flows could fill their map. */
 const SWEEP_MS = { usual: 10_000, crowded: 2000 } as const;

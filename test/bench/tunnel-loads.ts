@@ -142,6 +142,8 @@ export const CONNECTIONS: Load = {
 };
 
 const SOCKETS_PER_END = 100;
+/** In the range from which Linux chooses source ports. */
+const FIRST_CLIENT_PORT = 40_000;
 const FLOW_COUNT = SOCKETS_PER_END ** 2;
 
 export const MANY_FLOWS: Load = {
@@ -157,7 +159,7 @@ export const MANY_FLOWS: Load = {
 function startManyFlows({ client, server, address }: TunnelPath): Traffic {
   const open = (kernel: TunnelPath["client"], firstPort: number) =>
     Array.from({ length: SOCKETS_PER_END }, (_, index) => RawSocket.serve(kernel, "udp", 4, firstPort + index));
-  const [clients, servers] = [open(client, 8000), open(server, 7000)];
+  const [clients, servers] = [open(client, FIRST_CLIENT_PORT), open(server, 7000)];
   const targets = servers.map((socket) => ({
     socket,
     request: new Message(DATAGRAM, encodeEndpoint(address, socket.port)),

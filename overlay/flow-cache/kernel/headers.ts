@@ -63,7 +63,7 @@ export const OUTER_PORT = slice(OUTER.udp.ports, 2, 2);
 export const VXLAN = defineStruct({ flags: 4, vni: 4 }, end(OUTER.udp));
 export const ENCAPSULATION = span(OUTER.ethernet, VXLAN);
 
-/** A program sees plain frames on a veth or VXLAN link, encapsulated ones on the uplink, and raw packets on WireGuard. */
+/** Frames are plain on a veth or VXLAN link, and encapsulated on the uplink. WireGuard has raw packets. */
 export type Side = "plain" | "wire" | "raw";
 
 export function frameOffset(side: Side): number {

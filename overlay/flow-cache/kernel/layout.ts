@@ -158,7 +158,7 @@ export function defineEvent(offset = 0) {
   return defineStruct({ kind: 4, family: 4, subject: 4, detail: 4 }, offset);
 }
 
-/** For `ended`, `subject` is the entry's ID and `detail` the reason. For `busy`, `subject` is the sender's port or 0. */
+/** `subject` is the sender's port or 0 for `busy`. For `ended`, it is the entry's ID, and `detail` is the reason. */
 export const EVENT = { ended: 0, busy: 1, learned: 2 } as const;
 
 function defineConnections(family: Family): MapSpec {

@@ -54,7 +54,7 @@ function learnForwarded(p: Program, role: Exclude<LinkRole, "uplink">, watchWind
   });
 }
 
-/** Stores a port, or 0 for a tunnel. A bridge can flood a frame to all ports, so the container's MAC address must fit. */
+/** Stores a port, or 0 for a tunnel. A bridge can flood a frame to all ports, so the MAC address must match. */
 function identifyEnd(p: Program, link: Operand, mac: Operand, end: Operand): void {
   p.findLink(link).put(end, 0);
   p.block((isTunnel) => {

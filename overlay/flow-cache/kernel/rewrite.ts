@@ -100,7 +100,7 @@ export function decrementTtl(p: Program, frame: Frame, addressDelta?: Operand): 
   }
 }
 
-/** Reloads the packet, which must have been resized for `departure`, and writes the headers before the inner IP header. */
+/** Reloads the packet, which must have been resized for `departure`, and writes the outer headers. */
 export function writeHeaders(p: Program, departure: Exclude<Side, "raw">, family: Family): void {
   const frame = defineFrame(family, frameOffset(departure));
   reloadPacket(p, frame.ip);

@@ -1,5 +1,5 @@
 import { parseNetworkPool } from "../../../agent/config/kinds.ts";
-import { GUEST_RULES } from "../../../agent/contracts/packet-path.ts";
+import { GUEST_RULES, REQUIRES_ENCRYPTION } from "../../../agent/contracts/packet-path.ts";
 import type { FeatureContext } from "../../../agent/feature.ts";
 import { createHostAddressLister } from "../../../cluster/membership/own-address.ts";
 import { overlayScopeOf } from "../../../cluster/networks/scope.ts";
@@ -181,7 +181,9 @@ export class TunnelGuard {
   }
 
   #mayUntrack(): boolean {
-    const { kernel, log } = this.#dependencies;
+    const { kernel, log, state } = this.#dependencies;
+    // The exemption would only add two base chains to the way of WireGuard's packets.
+    if (this.#isRequired() && REQUIRES_ENCRYPTION.read(state) === true) return false;
     const reason = this.#findTrackingNeedAt(kernel.nftables.generation());
     if (reason !== undefined && reason !== this.#trackingNeed) log.info("VXLAN packets stay tracked", { reason });
     this.#trackingNeed = reason;

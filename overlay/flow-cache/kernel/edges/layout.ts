@@ -26,7 +26,7 @@ export const defineFlow = (offset = 0) => defineStruct({ until: 8, isAnswered: 4
 
 export const [EDGE, FLOW] = [defineEdge(), defineFlow()];
 
-/** How long a flow lasts after a packet. Except for `closed`, these are conntrack's defaults for UDP and for streams. */
+/** How long a flow lasts after a packet. Except for `closed`, these are the defaults of conntrack. */
 export const TIMEOUT_SECONDS = { closed: 5, unanswered: 30, datagrams: 120, stream: 432_000 } as const;
 
 /** A fragmented datagram. Its value is the ports, or 0 if one of its fragments has gone to the kernel. */

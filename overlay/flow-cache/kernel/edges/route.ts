@@ -86,7 +86,7 @@ function resolve(p: Program, { family, hasEthernet, ethernet }: Frame, sender: E
     lookUpRoute(p, family);
     if (sender === "port") p.block((isLocal) => chooseTunnel(p.require(onStack(LOCAL.to), 0, isLocal)).jump(resolved));
     findReceiver(p);
-    // These packets do not refresh the neighbor entry, so it can expire. Another MAC address means that the IP has moved.
+    // These packets do not refresh the neighbor entry, so it can expire. A different MAC address shows a moved IP.
     p.block((fits) => {
       p.require(onStack(LOCAL.routeResult), FIB_RESULT.success, fits);
       p.copy(inNote(MACS), onStack(FIB.nextMac), 2).jumpIfDifferent(inEntry(CONTAINER_MAC), inNote(MACS), PASS);
@@ -100,7 +100,7 @@ function findReceiver(p: Program): void {
   p.findLink(onStack(LOCAL.to)).jumpIfDifferent(inEntry(LINK.bridge), onStack(FIB.link), PASS);
 }
 
-/** Only the kernel's route selects the tunnel, so a packet never leaves through a link that the kernel would not use. */
+/** Only the kernel's route selects the tunnel, so a packet never leaves through a different link. */
 function chooseTunnel(p: Program): Program {
   const [nextMac, ownMac] = splitEnds(MACS);
   p.findLink(onStack(FIB.link)).get("r2", inEntry(LINK.kind)).put(inNote(DEPARTURE.kind), "r2");
