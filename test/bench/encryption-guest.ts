@@ -22,8 +22,10 @@ try {
   const results: Measurement[] = [];
   for (const load of [CONNECTIONS, REQUESTS, ONE_WAY_DATAGRAMS, STREAM]) {
     const unit = load.unit.replace("/CPU-s", " per 10⁹ instructions");
+    // One step of a stream takes as long as twenty slices.
+    const count = Math.ceil(Number(runs) / (load === STREAM ? 6 : 1));
     const measurements = await comparePaths(
-      Number(runs),
+      count,
       { ...load, unit },
       {
         reference: "bare WireGuard",
