@@ -18,6 +18,7 @@ import {
   TRANSLATED_CLIENT,
 } from "../../kernel/packet-path/rules/agent-fields.ts";
 import {
+  clearMark,
   countInSet,
   hasAnyBit,
   hasDirection,
@@ -132,6 +133,7 @@ function listAgentRules(): DirectRule[] {
     [isNot(INPUT_INDEX, 0), is(OUTPUT_INDEX, 1), isNot(SOURCE_TYPE, "local"), is(DESTINATION_TYPE, "multicast"), drop],
     [is(rawField("transport", 12, 3), 1024), isWithinRate(200), startTrace],
     [hasAnyBit(rawField("transport", 30, 1), 6), accept],
+    [clearMark(MARKS.anyRequest)],
   ];
 }
 

@@ -41,7 +41,7 @@ describe("the allocated parts of an overlay", () => {
           claimed: [parsePrefix(claimed)],
           routes: routed.map((dst) => ({ dst: parsePrefix(dst), dev: "eth0" })),
         },
-        { hasShortcut: false },
+        { hasFlowCache: false },
       ).map(String);
 
     it("exempt allocated subnets and destinations with their own route", () => {
@@ -53,7 +53,7 @@ describe("the allocated parts of an overlay", () => {
     it("can keep the source address of containers in the tunnel", () => {
       const input = { cluster: clusterWith("9.0.0.0/24", "9.0.1.0/24"), node: "n1", routes: [] };
       expect(
-        buildEgressCommands({ ...input, claimed: [parsePrefix("9.0.0.0/8")] }, { hasShortcut: false }).map(String),
+        buildEgressCommands({ ...input, claimed: [parsePrefix("9.0.0.0/8")] }, { hasFlowCache: false }).map(String),
       ).to.include.members([
         "add rule inet dcos_egress tunnel ip saddr { 9.0.1.0/24 } snat ip to ip saddr",
         'add rule inet dcos_egress postrouting oifname "vtep1024" goto tunnel',
