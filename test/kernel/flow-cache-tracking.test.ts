@@ -2,11 +2,10 @@ import type { Socket, TCPSocketListener } from "bun";
 import { expect } from "chai";
 import { onForwardingChange } from "../../kernel/changes.ts";
 import { TCP_FLAG } from "../../kernel/conntrack/entry.ts";
+import type { Tuple } from "../../kernel/conntrack/linux.ts";
 import { type ConntrackEntries, openConntrackEntries } from "../../kernel/packet-path/conntrack/entries.ts";
 import { linuxFiles } from "../../kernel/system/file.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
-import type { Tuple } from "../../overlay/flow-cache/kernel/datapath.ts";
-import { LinuxPaths } from "../../overlay/flow-cache/paths.ts";
 import { findObstacle, type Tracked, Tracking } from "../../overlay/flow-cache/tracking.ts";
 import { WatchFile } from "../../overlay/flow-cache/watch-file.ts";
 import { fakeClock } from "../support/fake-clock.ts";
@@ -164,18 +163,6 @@ for (const { ip, client, vip, server: backend, subnet, via } of FAMILIES) {
       ]);
       const { original, reply } = read(tuple);
       expect(tracking.maintain({ original, reply, restoredAt: undefined })).to.equal("changed");
-    });
-
-    it("finds the container's veth and the uplink", async () => {
-      await open();
-      const paths = new LinuxPaths({ kernel: network.host, clock: fakeClock(), findPeer: () => parseIp(backend) });
-      const [bridge = 0, veth, uplink = 0] = ["br0", "vweb", "out"].map((name) => network.host.link(name)?.index);
-      expect([
-        paths.findContainer(bridge, parseIp(client)),
-        paths.findUplink(parseIp(vip)),
-        paths.findContainer(bridge, parseIp(vip)),
-        paths.findContainer(uplink, parseIp(backend)),
-      ]).to.deep.equal([veth, uplink, undefined, undefined]);
     });
 
     it("reports changes of rules, routes and tracked connections, but not its own updates", async () => {

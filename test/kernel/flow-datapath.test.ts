@@ -1,19 +1,20 @@
 import { expect } from "chai";
-import { invertTuple } from "../../kernel/conntrack/linux.ts";
 import { listForeignPriorities } from "../../kernel/links/clsact.ts";
 import { hasTcx } from "../../kernel/links/tcx.ts";
 import { setClsactFilter } from "../../kernel/range-filter/clsact.ts";
-import { setTcxFilter } from "../../kernel/range-filter/tcx.ts";
 import { formatIp, parsePrefix } from "../../lib/address.ts";
-import { BpfDatapath } from "../../overlay/flow-cache/kernel/bpf-datapath.ts";
+import { runSteps } from "../../lib/scheduling/steps.ts";
 import { readKernelClockNs } from "../../overlay/flow-cache/kernel/control.ts";
-import { MAX_CONNECTIONS } from "../../overlay/flow-cache/kernel/datapath.ts";
+import { Datapath } from "../../overlay/flow-cache/kernel/datapath.ts";
+import { detachFilters, findFilters } from "../../overlay/flow-cache/kernel/filters.ts";
 import { TCP_FLAG } from "../../overlay/flow-cache/kernel/headers.ts";
-import { createFlowKernel } from "../../overlay/flow-cache/kernel/linux.ts";
+import { MAX_CONNECTIONS } from "../../overlay/flow-cache/kernel/model.ts";
+import { recoverLeftovers } from "../../overlay/flow-cache/kernel/recover.ts";
+import { detachAll } from "../../overlay/flow-cache/leftovers.ts";
 import { byLevel } from "../support/level.ts";
-import { needsRoot, skipBecause } from "../support/needs-root.ts";
+import { needsRoot } from "../support/needs-root.ts";
 import { AT } from "../support/overlay/flow-cache/flow-frames.ts";
-import { FlowRig, OLD_KERNEL, runIn, SERVER_PORT } from "../support/overlay/flow-cache/flow-rig.ts";
+import { FlowRig, OLD_KERNEL, PEER, runIn, SERVER_PORT } from "../support/overlay/flow-cache/flow-rig.ts";
 import { encodeEndpoint, Message, RawSocket } from "../support/traffic/raw-socket.ts";
 import { until } from "../support/wait.ts";
 
@@ -25,18 +26,14 @@ describe("the flow cache's data path", () => {
   let rig: FlowRig;
   const onHost = (script: string) => runIn(rig.network.host, script);
   const showQdiscs = (dev: string) => onHost(`tc qdisc show dev ${dev}`);
+  const detach = (index: number) => detachFilters(rig.network.host, index);
+  const findLinks = () => [...new Set(findFilters(rig.network.host).map(({ link }) => link))];
 
   before(needsRoot);
   beforeEach(() => {
     rig = new FlowRig();
   });
   afterEach(() => rig[Symbol.dispose]());
-
-  it("passes the trial, which changes nothing in its own namespace", async () => {
-    const before = onHost("ip -o link; tc qdisc");
-    expect(await createFlowKernel(rig.network.host).trial()).to.equal(undefined);
-    expect(onHost("ip -o link; tc qdisc")).to.equal(before);
-  });
 
   describe("with sockets", () => {
     const OFFLOADS = {
@@ -124,9 +121,13 @@ describe("the flow cache's data path", () => {
   describe("events", () => {
     beforeEach(() => rig.silenceEnds());
 
-    it("wakes the event loop for a busy flow, with its tuple after NAT", async () => {
-      for (const family of [4, 6] as const) {
+    it("wakes the event loop for a busy flow, with the tuple with which its packets arrive", async () => {
+      for (const [family, at] of [
+        [4, "container"],
+        [6, "uplink"],
+      ] as const) {
         const connection = rig.describe("udp", family, true);
+        rig.forward("container", rig.build("container", connection));
         let isAwake = false;
         const woken = rig.datapath.waitForEvents().then(() => {
           isAwake = true;
@@ -134,10 +135,10 @@ describe("the flow cache's data path", () => {
         for (let turn = 0; turn < 20; turn++) await Bun.sleep(1);
         expect(isAwake).to.equal(false);
         // Fewer than 8 samples in 600 packets have a probability below 10^-24.
-        for (let count = 0; count < 600; count++) rig.forward("container", rig.build("container", connection));
+        for (let count = 0; count < 600; count++) rig.forward(at, rig.build(at, connection));
         await woken;
-        const links = { tunnel: rig.network.indexOf("tunnel"), from: rig.network.indexOf("container") };
-        const expected = { kind: "candidate", tuple: invertTuple(connection.reply), ...links };
+        const isSenderLocal = at === "container";
+        const expected = { kind: "busy", tuple: connection[isSenderLocal ? "original" : "reply"], isSenderLocal };
         expect(rig.datapath.takeEvents(1000)[0]).to.deep.equal(expected);
       }
     });
@@ -186,7 +187,7 @@ describe("the flow cache's data path", () => {
       const waits = [rig.datapath.waitForEvents()];
       await Bun.sleep(1);
       rig.datapath.close();
-      const other = new BpfDatapath(rig.network.host);
+      const other = new Datapath(rig.network.host);
       waits.push(other.waitForEvents());
       other.close();
       await Promise.all([...waits, other.waitForEvents()]);
@@ -206,17 +207,16 @@ describe("the flow cache's data path", () => {
 
   it("never sends torn headers while another CPU rewrites the entry", async () => {
     rig.silenceEnds();
-    // Packets with this DSCP take a route on which most words of the headers differ.
+    // Packets with this DSCP get another priority and MAC address. Without a peer, frames leave as the entry says.
     onHost(`ip rule add tos 0x10 table 9; ip route add default via 198.18.2.77 table 9
-      ip neigh add 198.18.2.77 dev tunnel lladdr 06:77:77:77:77:77
-      bridge fdb add 06:77:77:77:77:77 dev tunnel dst 198.18.3.77 port 7777 vni 77
-      ip neigh add 198.18.3.77 dev uplink lladdr 06:66:66:66:66:66`);
+      ip neigh add 198.18.2.77 dev tunnel lladdr 06:77:77:77:77:77`);
+    rig.addRules("forward", "ip dscp 4 meta priority set 7:7");
+    rig.datapath.deletePeer(PEER);
     const connection = rig.lease("udp", 4);
     const frames = [0, 0x10].map((trafficClass) => rig.build("container", connection, { trafficClass }));
     const [frame = Buffer.alloc(0)] = frames;
-    const addressing = (sent: Buffer) =>
-      sent.toString("hex", 0, 12) + sent.toString("hex", 26, 38) + sent.toString("hex", AT.vxlan, 64);
-    const expected = addressing(rig.run("container", frame).frame);
+    const addressing = (sent: ReturnType<FlowRig["run"]>) => `${sent.frame.toString("hex", 0, AT.ip)} ${sent.priority}`;
+    const expected = addressing(rig.run("container", frame));
     const script = `
       const { RawSocket } = await import(${JSON.stringify(import.meta.resolve("../support/traffic/raw-socket.ts"))});
       const { openLinux } = await import(${JSON.stringify(import.meta.resolve("../../kernel/linux.ts"))});
@@ -230,7 +230,7 @@ describe("the flow cache's data path", () => {
       const sent = new Set<string>();
       for (let count = 0; count < byLevel(50_000, 1_000_000) || sent.size === 0; count++) {
         const result = rig.run("container", frame, { link });
-        if (result.isTaken) sent.add(addressing(result.frame));
+        if (result.isTaken) sent.add(addressing(result));
       }
       expect([...sent]).to.deep.equal([expected]);
     } finally {
@@ -243,48 +243,48 @@ describe("the flow cache's data path", () => {
     /** A link that has a clsact qdisc gets tc filters, even on a kernel with tcx. */
     const useClsact = (): number => {
       onHost("tc qdisc replace dev uplink clsact");
-      rig.datapath.attach(rig.network.indexOf("uplink"), "uplink");
+      rig.datapath.attach(rig.network.idOf("uplink"), "uplink");
       return rig.network.indexOf("uplink");
     };
 
     it("adds a qdisc only on a kernel without tcx, and leaves nothing behind", () => {
       const link = { index: rig.network.indexOf("uplink"), name: "uplink" };
-      expect(rig.datapath.attach(link.index, "uplink")).to.equal(true);
+      expect(rig.datapath.attach(link, "uplink")).to.equal(true);
       expect(showQdiscs("uplink").includes("clsact")).to.equal(!hasTcx(rig.network.host, link));
       expect(rig.datapath.isAttached(link.index, "uplink")).to.equal(true);
-      rig.datapath.detach(link.index);
+      detach(link.index);
       expect(rig.datapath.isAttached(link.index, "uplink")).to.equal(false);
-      expect(createFlowKernel(rig.network.host).findLinks()).not.to.include(link.index);
+      expect(findLinks()).not.to.include(link.index);
       expect(showQdiscs("uplink")).not.to.include("clsact");
     });
 
     it("attaches idempotently, and notices a removal", () => {
       const index = useClsact();
-      expect(rig.datapath.attach(index, "uplink")).to.equal(true);
+      expect(rig.datapath.attach({ index, name: "uplink" }, "uplink")).to.equal(true);
       expect(
-        onHost("tc filter show dev uplink ingress").match(/pref 65535 .* handle \S+ dcos_fc_take_w/g),
+        onHost("tc filter show dev uplink ingress").match(/pref 65535 .* handle \S+ dcos_fc_take_u/g),
       ).to.have.length(1);
       expect(listForeignPriorities(rig.network.host, { index, name: "uplink" }, "ingress")).to.deep.equal([]);
       expect(rig.datapath.isAttached(index, "uplink")).to.equal(true);
       onHost("tc filter del dev uplink egress");
       expect(rig.datapath.isAttached(index, "uplink")).to.equal(false);
-      for (const link of [index, index, 999]) rig.datapath.detach(link);
-      expect(createFlowKernel(rig.network.host).findLinks()).not.to.include(index);
+      for (const link of [index, index, 999]) detach(link);
+      expect(findLinks()).not.to.include(index);
       expect(rig.datapath.isAttached(999, "uplink")).to.equal(false);
-      expect(() => rig.datapath.attach(999, "uplink")).to.throw(/does not exist/);
+      expect(() => rig.datapath.attach({ index: 999, name: "missing" }, "uplink")).to.throw(/ENODEV/);
     });
 
     it("runs after other filters, and keeps a qdisc that another program uses or has added", () => {
       const index = rig.network.indexOf("uplink");
       onHost(`tc qdisc replace dev uplink clsact; tc filter add dev uplink ingress ${FOREIGN_FILTER}`);
       expect(rig.datapath.isAttached(index, "uplink")).to.equal(!hasTcx(rig.network.host, { index, name: "uplink" }));
-      rig.datapath.attach(index, "uplink");
-      expect(onHost("tc filter show dev uplink ingress")).to.match(/bytecode.*dcos_fc_take_w/s);
-      rig.datapath.detach(index);
+      rig.datapath.attach({ index, name: "uplink" }, "uplink");
+      expect(onHost("tc filter show dev uplink ingress")).to.match(/bytecode.*dcos_fc_take_u/s);
+      detach(index);
       expect(onHost("tc filter show dev uplink ingress")).to.include("bytecode").and.not.include("dcos_fc");
       onHost("tc filter del dev uplink ingress");
-      rig.datapath.attach(index, "uplink");
-      rig.datapath.detach(index);
+      rig.datapath.attach({ index, name: "uplink" }, "uplink");
+      detach(index);
       expect(showQdiscs("uplink")).to.include("clsact");
     });
 
@@ -302,33 +302,16 @@ describe("the flow cache's data path", () => {
         "uplink",
         `tc qdisc add dev uplink clsact; tc filter add dev uplink egress pref 65535 ${FOREIGN_FILTER}`,
       ],
-      ["a rate limit", "tunnel", "tc qdisc add dev tunnel root tbf rate 1mbit burst 10k limit 10k"],
-      ["a filter", "tunnel", `tc qdisc add dev tunnel clsact; tc filter add dev tunnel ingress ${FOREIGN_FILTER}`],
-      ["an IPv6 underlay", "tunnel", "ip link del tunnel; ip link add tunnel type vxlan id 1 dstport 9 local fd00::1"],
     ] as const) {
       it(`refuses the ${role} link if it has ${title}`, () => {
-        rig.datapath.detach(rig.network.indexOf(role));
+        detach(rig.network.indexOf(role));
         onHost(script);
         const before = showQdiscs(role);
-        expect(rig.datapath.attach(rig.network.indexOf(role), role)).to.equal(false);
-        rig.datapath.detach(rig.network.indexOf(role));
+        expect(rig.datapath.attach(rig.network.idOf(role), role === "uplink" ? role : "port")).to.equal(false);
+        detach(rig.network.indexOf(role));
         expect(showQdiscs(role)).to.equal(before);
       });
     }
-
-    it("refuses a tunnel that has another tcx program", function () {
-      const { host } = rig.network;
-      const link = { index: rig.network.indexOf("tunnel"), name: "tunnel" };
-      if (!hasTcx(host, link)) skipBecause(this, "needs Linux 6.6");
-      setTcxFilter(host, link, [parsePrefix("10.0.0.0/8")]);
-      expect(rig.datapath.isAttached(link.index, "tunnel")).to.equal(false);
-      expect(rig.datapath.attach(link.index, "tunnel")).to.equal(false);
-    });
-
-    it("notices a rate limit that is added to the tunnel later", () => {
-      onHost("tc qdisc add dev tunnel root tbf rate 1mbit burst 10k limit 10k");
-      expect(rig.datapath.isAttached(rig.network.indexOf("tunnel"), "tunnel")).to.equal(false);
-    });
   });
 
   it("recovers the links and connections of another run in its own namespace only, and stops that run", () => {
@@ -337,13 +320,11 @@ describe("the flow cache's data path", () => {
     rig.silenceEnds();
     const [plain, translated] = [rig.lease("udp", 6), rig.lease("tcp", 4, true)];
     rig.run("uplink", rig.build("uplink", translated, { tcpFlags: TCP_FLAG.rst }));
-    const kernel = createFlowKernel(rig.network.host);
-    const links = (["tunnel", "container", "uplink"] as const).map((role) => rig.network.indexOf(role));
-    expect(kernel.findLinks()).to.have.members(links);
+    const links = (["tunnel", "container", "neighbor", "uplink"] as const).map((name) => rig.network.indexOf(name));
+    expect(findLinks()).to.have.members(links);
     expect(rig.run("container", rig.build("container", plain)).isTaken).to.equal(true);
 
-    const leftovers = kernel.recover();
-    expect(leftovers.links).to.have.members(links);
+    using leftovers = recoverLeftovers(rig.network.host);
     expect(leftovers.connections).to.have.deep.members([
       { ...plain, wasReset: false },
       { ...translated, wasReset: true },
@@ -351,8 +332,9 @@ describe("the flow cache's data path", () => {
     rig.forward("container", rig.build("container", plain));
     expect(rig.run("container", rig.build("container", plain)).isTaken).to.equal(false);
     expect(other.run("container", other.build("container", untouched)).isTaken).to.equal(true);
-    for (const link of leftovers.links) kernel.detach(link);
-    expect(kernel.recover()).to.deep.equal({ links: [], connections: [] });
+    runSteps(detachAll(rig.network.host));
+    using nothing = recoverLeftovers(rig.network.host);
+    expect([findLinks(), nothing.edges, nothing.connections]).to.deep.equal([[], [], []]);
     expect(onHost("tc qdisc")).not.to.include("clsact");
   });
 });

@@ -2,13 +2,14 @@ import { expect } from "chai";
 import { invertTuple } from "../../kernel/conntrack/linux.ts";
 import type { Family } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
-import type { Connection } from "../../overlay/flow-cache/kernel/datapath.ts";
 import { ECN, TCP_FLAG } from "../../overlay/flow-cache/kernel/headers.ts";
+import type { Connection } from "../../overlay/flow-cache/kernel/model.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
-import { AT, type FrameOptions, fixIpChecksum, normalizeTunneled } from "../support/overlay/flow-cache/flow-frames.ts";
+import { AT, type FrameOptions, fixIpChecksum } from "../support/overlay/flow-cache/flow-frames.ts";
 import {
   BPF_F_TEST_SKB_CHECKSUM_COMPLETE,
   DECAPSULATED_FAMILIES,
+  ENTRANCES,
   type Entrance,
   FlowRig,
   type RunOptions,
@@ -16,22 +17,29 @@ import {
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import type { Protocol } from "../support/traffic/raw-socket.ts";
-import { TEST_LIMIT_MS, until } from "../support/wait.ts";
+import { until } from "../support/wait.ts";
 
-const ENTRANCES = ["container", "uplink"] as const;
 const KINDS = [4, 6].flatMap((family) => ["tcp", "udp"].map((name) => [name, family] as [Protocol, Family]));
+const TUNNELS_AND_NAT = ["vxlan", "wireguard"].flatMap((tunnel) => [false, true].map((nat) => [tunnel, nat] as const));
 const TC_ACT_UNSPEC = -1;
 
 function needsDecapsulation(context: Mocha.Context, family: Family): void {
   if (!DECAPSULATED_FAMILIES.includes(family)) skipBecause(context, "needs Linux 6.3");
 }
 
-function normalize(at: Entrance, frame: Buffer): string {
-  return at === "container" ? normalizeTunneled(frame) : frame.toString("hex");
+/** Sends a frame through the kernel and then through the cache, and compares the results. */
+function expectSameAsKernel(rig: FlowRig, at: Entrance, connection: Connection, frame: Buffer): void {
+  rig.datapath.terms.revoke();
+  const hits = rig.countHits(at, connection);
+  const byKernel = rig.normalize(at, rig.forward(at, frame));
+  expect(rig.countHits(at, connection)).to.equal(hits);
+  expect(rig.normalize(at, rig.forward(at, frame))).to.equal(byKernel);
+  expect(rig.countHits(at, connection)).to.equal(hits + 1);
 }
 
-describe("the flow cache's programs", () => {
+describe("the flow cache's programs for leased connections", () => {
   let rig: FlowRig;
+  let rawRig: FlowRig;
   const isTaken = (at: Entrance, connection: Connection, inner?: FrameOptions, outer?: FrameOptions) =>
     rig.run(at, rig.build(at, connection, inner, outer)).isTaken;
   const takeEnds = () => rig.datapath.takeEvents(1000).filter(({ kind }) => kind === "ended");
@@ -41,34 +49,29 @@ describe("the flow cache's programs", () => {
     expect([verdict, after.toString("hex")], title).to.deep.equal([TC_ACT_UNSPEC, frame.toString("hex")]);
   }
 
-  /** Sends a frame through the kernel and then through the cache, and compares the results. */
-  function expectSameAsKernel(at: Entrance, connection: Connection, frame: Buffer): void {
-    rig.datapath.revoke();
-    const hits = rig.countHits(at, connection);
-    const byKernel = normalize(at, rig.forward(at, frame));
-    expect(rig.countHits(at, connection)).to.equal(hits);
-    expect(normalize(at, rig.forward(at, frame))).to.equal(byKernel);
-    expect(rig.countHits(at, connection)).to.equal(hits + 1);
-  }
-
   before(function () {
     needsRoot.call(this);
     rig = new FlowRig().silenceEnds();
+    rawRig = new FlowRig({ tunnel: "wireguard" }).silenceEnds();
   });
   beforeEach(() => takeEnds());
-  after(() => rig?.[Symbol.dispose]());
+  after(() => {
+    for (const each of [rig, rawRig]) each?.[Symbol.dispose]();
+  });
 
   for (const [protocol, family] of KINDS) {
-    for (const nat of [false, true]) {
-      it(`sends the same bytes as the kernel: ${protocol}, IPv${family}${nat ? ", NAT" : ""}`, () => {
+    for (const [tunnel, nat] of TUNNELS_AND_NAT) {
+      it(`sends the same bytes as the kernel: ${tunnel}, ${protocol}, IPv${family}${nat ? ", NAT" : ""}`, () => {
+        const host = tunnel === "vxlan" ? rig : rawRig;
         const random = seededRandom(SEED);
         const below = (limit: number) => Math.floor(random() * limit);
-        const connection = rig.lease(protocol, family, nat);
+        const connection = host.lease(protocol, family, nat);
         for (let round = 0; round < 40; round++) {
           const payload = Uint8Array.from({ length: round < 4 ? round : below(1300) }, () => below(256));
           const inner = { payload, trafficClass: below(256), ttl: 2 + below(254) };
           const outer = { hasUdpChecksum: round % 2 === 0 };
-          for (const at of ENTRANCES) expectSameAsKernel(at, connection, rig.build(at, connection, inner, outer));
+          for (const at of ENTRANCES)
+            expectSameAsKernel(host, at, connection, host.build(at, connection, inner, outer));
         }
       });
     }
@@ -94,7 +97,12 @@ describe("the flow cache's programs", () => {
         const good = rig.build(at, connection, {}, { hasUdpChecksum: false });
         for (const [title, frame] of listDamagedFrames(good, at, protocol, family)) {
           expect(rig.run(at, good).isTaken, `the frame before ${title}`).to.equal(true);
-          expectFallback(at, frame, title);
+          // The peer's lease covers the outer headers, whatever connection the packet belongs to.
+          const hasOuterHeaders =
+            at === "uplink" && frame.subarray(0, AT.inner + AT.ip).equals(good.subarray(0, AT.inner + AT.ip));
+          const result = hasOuterHeaders ? rig.run(at, frame) : undefined;
+          if (result?.isUnpacked) expect(result.frame.toHex(), title).to.equal(frame.subarray(AT.inner).toHex());
+          else expectFallback(at, frame, title);
         }
         expectFallback(at, good, "another link", { link: rig.network.indexOf("tunnel") });
         expectFallback(at, good, "a mark", { mark: 1 });
@@ -106,7 +114,7 @@ describe("the flow cache's programs", () => {
   it("keeps a UDP checksum of zero through NAT", () => {
     const connection = rig.lease("udp", 4, true);
     const none = { hasUdpChecksum: false };
-    for (const at of ENTRANCES) expectSameAsKernel(at, connection, rig.build(at, connection, none, none));
+    for (const at of ENTRANCES) expectSameAsKernel(rig, at, connection, rig.build(at, connection, none, none));
   });
 
   it("leaves a wrong or unverifiable outer UDP checksum to the kernel", () => {
@@ -135,7 +143,8 @@ describe("the flow cache's programs", () => {
       const connection = rig.lease(protocol, family, true);
       const marked = rig.build("uplink", connection, { trafficClass: 2 }, { trafficClass: ECN.congested });
       rig.forward("uplink", marked);
-      for (const frame of [marked, rig.build("uplink", connection)]) expectSameAsKernel("uplink", connection, frame);
+      for (const frame of [marked, rig.build("uplink", connection)])
+        expectSameAsKernel(rig, "uplink", connection, frame);
       rig.forward("uplink", rig.build("uplink", connection, { tcpFlags: TCP_FLAG.rst }));
       expect(takeEnds()).to.have.length(protocol === "tcp" ? 1 : 0);
     }
@@ -149,6 +158,8 @@ describe("the flow cache's programs", () => {
 
   it("takes no packet larger than one that the kernel has forwarded, and lets none overtake it", () => {
     const [small, large, larger] = [10, 500, 501].map((bytes) => ({ payload: new Uint8Array(bytes) }));
+    // The peer's own lease must cover all sizes.
+    rig.lease("tcp", 4, false, larger);
     for (const at of ENTRANCES) {
       const connection = rig.lease("tcp", 4, false, small);
       expect([small, large, small].map((size) => isTaken(at, connection, size))).to.deep.equal([true, false, false]);
@@ -162,7 +173,7 @@ describe("the flow cache's programs", () => {
     for (const at of ["container", "container", "uplink"] as const) {
       rig.forward(at, rig.build(at, connection, { payload: new Uint8Array(72) }));
     }
-    const common = { id: connection.original.sourcePort, isLeased: true, ended: undefined };
+    const common = { id: connection.original.sourcePort, ended: undefined };
     const expected = [
       { ...common, isReply: false, packets: 2, bytes: 200 },
       { ...common, isReply: true, packets: 1, bytes: 100 },
@@ -170,7 +181,7 @@ describe("the flow cache's programs", () => {
     expect(rig.datapath.entries().filter(({ id }) => id === common.id)).to.have.deep.members(expected);
     expect(rig.datapath.delete(connection)).to.deep.equal(expected);
     expect(rig.datapath.delete(connection)).to.deep.equal([]);
-    expect(rig.run("container", rig.build("container", connection))).to.include({ isTaken: false, tcIndex: 0 });
+    expect(rig.run("container", rig.build("container", connection)).isTaken).to.equal(false);
   });
 
   for (const [title, rule] of [
@@ -183,7 +194,7 @@ describe("the flow cache's programs", () => {
       const connection = rig.lease("udp", 4);
       const other = rig.lease("udp", 4);
       rig.addRules("forward", `ip protocol udp ct original proto-src ${connection.original.sourcePort} ${rule}`);
-      rig.datapath.revoke();
+      rig.datapath.terms.revoke();
       for (const at of ENTRANCES) {
         // Frames stay in order, so the first frame has been handled when the second arrives.
         if (rule === "drop") rig.tap(at).send(rig.build(at, connection));
@@ -194,12 +205,19 @@ describe("the flow cache's programs", () => {
     });
   }
 
-  it("repeats the priority that a rule sets, and sets no token on a cached packet", () => {
+  it("grants no lease on a network that allows none", () => {
+    rig.setPorts({ allowsLeases: false });
+    const connection = rig.lease("udp", 4, true);
+    rig.setPorts();
+    expect(ENTRANCES.map((at) => isTaken(at, connection))).to.deep.equal([false, false]);
+  });
+
+  it("repeats the priority that a rule sets", () => {
     const connection = rig.describe("udp", 4);
     rig.datapath.insert(1, connection);
     rig.addRules("forward", `udp sport ${connection.original.sourcePort} meta priority set 1:7`);
     rig.forward("container", rig.build("container", connection));
-    expect(rig.run("container", rig.build("container", connection))).to.include({ priority: 0x10007, tcIndex: 0 });
+    expect(rig.run("container", rig.build("container", connection))).to.include({ isTaken: true, priority: 0x10007 });
   });
 
   it("ends an entry whose packets leave with another tuple", () => {
@@ -233,26 +251,26 @@ describe("the flow cache's programs", () => {
     const frame = rig.build("uplink", connection, { tcpFlags: TCP_FLAG.rst }, { hasUdpChecksum: false });
     frame.writeUInt8(99, AT.ip + 15);
     expectFallback("uplink", fixIpChecksum(frame, AT.ip), "the RST");
-    expect(takeEnds()).to.deep.equal([{ kind: "ended", id: connection.original.sourcePort, reason: "closing" }]);
+    expect([isTaken("uplink", connection), takeEnds()]).to.deep.equal([true, []]);
   });
 
   it("forwards no RST after a revocation or after the agent's deadline", () => {
-    for (const stop of [() => rig.datapath.revoke(), () => rig.datapath.renew(0)]) {
+    for (const stop of [() => rig.datapath.terms.revoke(), () => rig.grant(0)]) {
       const connection = rig.lease("tcp", 4);
       stop();
-      expect(isTaken("uplink", connection, { tcpFlags: TCP_FLAG.rst })).to.equal(false);
+      expect(isTaken("container", connection, { tcpFlags: TCP_FLAG.rst })).to.equal(false);
       expect(takeEnds()).to.deep.equal([{ kind: "ended", id: connection.original.sourcePort, reason: "closing" }]);
-      rig.datapath.renew(TEST_LIMIT_MS);
+      rig.grant();
     }
   });
 
   it("ends a lease at the agent's deadline, and grants none after it", async () => {
-    rig.datapath.renew(50);
+    rig.grant(50);
     const connection = rig.lease("tcp", 4);
     await until(() => !isTaken("container", connection), "the lease ends");
     rig.forward("container", rig.build("container", connection));
     expect(isTaken("container", connection)).to.equal(false);
-    rig.datapath.renew(TEST_LIMIT_MS);
+    rig.grant();
     rig.forward("container", rig.build("container", connection));
     expect(isTaken("container", connection)).to.equal(true);
   });
@@ -260,8 +278,8 @@ describe("the flow cache's programs", () => {
   it("lets a lease expire, and still forwards an RST", async () => {
     using brief = new FlowRig({ leaseMs: 1 }).silenceEnds();
     const connection = brief.lease("tcp", 4);
-    await until(() => !brief.run("uplink", brief.build("uplink", connection)).isTaken, "the lease ends");
-    expect(brief.run("uplink", brief.build("uplink", connection, { tcpFlags: TCP_FLAG.rst })).isTaken).to.equal(true);
+    await until(() => !brief.run("tunnel", brief.build("tunnel", connection)).isTaken, "the lease ends");
+    expect(brief.run("tunnel", brief.build("tunnel", connection, { tcpFlags: TCP_FLAG.rst })).isTaken).to.equal(true);
   });
 });
 

@@ -1,24 +1,24 @@
 import { expect } from "chai";
-import { type Family, formatIp } from "../../../../lib/address.ts";
-import type { DatapathOptions } from "../../../../overlay/flow-cache/kernel/bpf-datapath.ts";
+import { FAMILIES, type Family, formatIp } from "../../../../lib/address.ts";
 import { ECN, TCP_FLAG } from "../../../../overlay/flow-cache/kernel/headers.ts";
-import { addressOf, ENDPOINTS, macOf, TUNNEL } from "../../../../overlay/flow-cache/kernel/trial-network.ts";
 import { RawFlow, readCounter } from "../../traffic/raw-flow.ts";
 import { until } from "../../wait.ts";
 import { AT, type FrameOptions, fixIpChecksum, normalizeTunneled } from "./flow-frames.ts";
 import {
   DECAPSULATED_FAMILIES,
+  ENTRANCES,
   type Entrance,
   FlowRig,
-  findTestSymbols,
   OLD_KERNEL,
+  PEER,
+  type RigOptions,
   runIn,
   SERVER_PORT,
+  useOneCpu,
 } from "./flow-rig.ts";
+import { addressOf, ENDPOINTS, TUNNEL } from "./tunnel-network.ts";
 
-const PEER = macOf(ENDPOINTS.peer);
 const EMPTY: FrameOptions = { payload: new Uint8Array() };
-const FAMILIES = [4, 6] as const;
 
 /** Checks the programs for the entries of a peer, without an agent. */
 export function describeCachedPeers(): void {
@@ -48,15 +48,11 @@ export function describeCachedPeers(): void {
       ]);
     }
 
-    /** Shows the programs how the kernel chooses source ports. Each packet does so with a probability of one half. */
-    function start(options?: DatapathOptions): void {
+    /** Without ranges, the programs learn no edge, so all inner packets take the kernel's path. */
+    function start(options?: RigOptions): void {
       rig?.[Symbol.dispose]();
-      rig = new FlowRig({ ...options, symbols: findTestSymbols() });
-      rig.datapath.insertPeer(PEER);
-      for (let count = 0; count < 60; count++) {
-        rig.forward("container", rig.build("container", rig.describe("tcp", 4), { tcpFlags: TCP_FLAG.rst }));
-        rig.datapath.revoke();
-      }
+      rig = new FlowRig(options);
+      rig.setPorts({ ranges: [] });
     }
 
     function expectCarried(family: Family, setting: string): void {
@@ -87,9 +83,9 @@ export function describeCachedPeers(): void {
           // The flow label replaces the ports in the hash.
           if (family === 6) frame[AT.ip + 3] = 1 + round;
           // While any namespace traces nftables, the kernel hashes a connection's first packet before NAT.
-          rig.datapath.revoke();
+          rig.datapath.terms.revoke();
           rig.forward("container", frame);
-          rig.datapath.revoke();
+          rig.datapath.terms.revoke();
           const byKernel = rig.forward("container", frame);
           expect(countHits("container")).to.equal(round);
           expect(normalizeTunneled(rig.forward("container", frame))).to.equal(normalizeTunneled(byKernel));
@@ -165,39 +161,26 @@ export function describeCachedPeers(): void {
       expect([isCached("uplink", frame), isCached("uplink", frame)]).to.deep.equal([false, true]);
       const larger = rig.build("uplink", rig.describe("udp", 4), { payload: new Uint8Array(500) });
       // Each CPU has its own queue, and a test run leaves its packet in none.
-      const cores =
-        Bun.spawnSync(["taskset", "-p", `${process.pid}`])
-          .stdout.toString()
-          .split(": ")[1]
-          ?.trim() ?? "";
-      const pin = (mask: string) => Bun.spawnSync(["taskset", "-p", mask, `${process.pid}`]);
-      pin((BigInt(`0x${cores}`) & -BigInt(`0x${cores}`)).toString(16));
-      try {
-        expect([frame, larger, frame].map((each) => rig.run("uplink", each).isTaken)).to.deep.equal([
-          true,
-          false,
-          false,
-        ]);
-        expect([isCached("uplink", frame), isCached("uplink", frame)]).to.deep.equal([false, true]);
-      } finally {
-        pin(cores);
-      }
+      using _ = useOneCpu();
+      const unpacked = [frame, larger, frame].map((each) => rig.run("uplink", each, { staysQueued: true }).isUnpacked);
+      expect(unpacked).to.deep.equal([true, false, false]);
+      expect([isCached("uplink", frame), isCached("uplink", frame)]).to.deep.equal([false, true]);
     });
 
     it("takes nothing that differs in an outer header from the packet that the kernel accepted", () => {
       const connection = rig.silenceEnds().describe("tcp", 4);
       const good = rig.build("uplink", connection, EMPTY, { hasUdpChecksum: false });
       rig.forward("uplink", good);
-      expect(rig.run("uplink", good).isTaken).to.equal(true);
+      expect(rig.run("uplink", good).isUnpacked).to.equal(true);
       // The MAC addresses, the TTL without its checksum, the port, the VNI and the inner destination MAC address.
       for (const offset of [0, 6, AT.ip + 8, AT.outerUdp + 3, AT.vxlan + 6, AT.inner + 5]) {
         const damaged = Buffer.from(good);
         damaged.writeUInt8(good.readUInt8(offset) ^ 4, offset);
-        expect(rig.run("uplink", damaged).isTaken, `byte ${offset}`).to.equal(false);
+        expect(rig.run("uplink", damaged).isUnpacked, `byte ${offset}`).to.equal(false);
       }
       const forged = Buffer.from(good);
       forged.writeUInt8(99, AT.ip + 15);
-      expect(rig.run("uplink", fixIpChecksum(forged, AT.ip)).isTaken, "the source address").to.equal(false);
+      expect(rig.run("uplink", fixIpChecksum(forged, AT.ip)).isUnpacked, "the source address").to.equal(false);
     });
 
     it("still applies the rules for the inner packets to each connection", () => {
@@ -216,7 +199,7 @@ export function describeCachedPeers(): void {
           const frame = rig.build(at, rig.silenceEnds().describe("tcp", 4), EMPTY);
           expect([isCached(at, frame), isCached(at, frame)]).to.deep.equal([false, true]);
           addOuterRule(hook, statement);
-          rig.datapath.revoke();
+          rig.datapath.terms.revoke();
           for (let count = 0; count < 5; count++) rig.tap(at).send(frame);
           // A datagram that takes the same queues shows that the frames have been handled.
           rig.network.host.nftables.run(["flush chain inet outer c"]);
@@ -247,17 +230,19 @@ export function describeCachedPeers(): void {
       expect([1, 2, 3].map(() => isCached("container", frame))).to.deep.equal([false, false, false]);
     });
 
-    it("leaves a connection's own entries in charge, and takes nothing after its deletion", () => {
-      const connection = rig.silenceEnds().lease("tcp", 4, false, EMPTY);
-      for (const at of ["container", "uplink"] as const) {
-        rig.forward(at, rig.build(at, connection, EMPTY));
-        expect([rig.countHits(at, connection), countHits(at)], at).to.deep.equal([1, 0]);
-      }
-      const frame = rig.build("uplink", rig.describe("tcp", 4), EMPTY);
-      rig.forward("uplink", frame);
+    it("also carries the packets of leased connections, until a trace or its deletion", () => {
+      const connection = rig.silenceEnds().lease("tcp", 4);
+      const forwardBoth = () => ENTRANCES.map((at) => isCached(at, rig.build(at, connection)));
+      expect(forwardBoth()).to.deep.equal([true, true]);
+      rig.datapath.terms.pauseForTrace();
+      expect([...forwardBoth(), ...forwardBoth()]).not.to.include(true);
+      rig.grant();
+      expect([...forwardBoth(), ...forwardBoth()]).to.deep.equal([false, false, true, true]);
       rig.datapath.deletePeer(PEER);
-      expect(rig.run("uplink", frame).isTaken).to.equal(false);
-      expect(rig.datapath.isAttached(rig.network.indexOf("tunnel"), "tunnel")).to.equal(true);
+      forwardBoth();
+      expect(rig.run("uplink", rig.build("uplink", connection))).to.include({ isTaken: false, isUnpacked: false });
+      // A trace also keeps the connection from renewing its lease.
+      expect(ENTRANCES.map((at) => rig.countHits(at, connection))).to.deep.equal([3, 3]);
     });
   });
 }

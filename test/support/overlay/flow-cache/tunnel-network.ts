@@ -1,7 +1,10 @@
-import type { Kernel, Mac, Operation } from "../../../kernel/kernel.ts";
-import type { ScratchNamespaces } from "../../../kernel/netns/scratch.ts";
-import { type Family, type Ip, parseIp, parsePrefix } from "../../../lib/address.ts";
-import type { Datapath, LinkRole } from "./datapath.ts";
+import { constants, openSync } from "node:fs";
+import type { Kernel, Mac, Operation } from "../../../../kernel/kernel.ts";
+import type { ScratchNamespaces } from "../../../../kernel/netns/scratch.ts";
+import { systemCall } from "../../../../kernel/system/ffi.ts";
+import { FAMILIES, type Family, type Ip, parseIp, parsePrefix } from "../../../../lib/address.ts";
+import { RawSocket } from "../../traffic/raw-socket.ts";
+import { retrySync } from "../../wait.ts";
 
 /** One end of a link. The last byte of its MAC address and of its IP addresses is `host`. */
 interface LinkEnd {
@@ -10,19 +13,30 @@ interface LinkEnd {
   readonly host: number;
 }
 
-/** The host's links are named after their roles. */
 export const ENDPOINTS = {
   container: { dev: "eth0", subnet: 1, host: 2 },
-  gateway: { dev: "container", subnet: 1, host: 1 },
+  /** A second container on the bridge. It has only a link, which lies in the first container's namespace. */
+  neighbor: { dev: "eth1", subnet: 1, host: 3 },
+  gateway: { dev: "gateway", subnet: 1, host: 1 },
   tunnel: { dev: "tunnel", subnet: 2, host: 1 },
   peer: { dev: "tunnel", subnet: 2, host: 2 },
   uplink: { dev: "uplink", subnet: 3, host: 1 },
   peerUplink: { dev: "eth0", subnet: 3, host: 2 },
 } as const satisfies Record<string, LinkEnd>;
 
-const ROLES: readonly LinkRole[] = ["tunnel", "container", "uplink"];
-const RANGES = ["198.18.0.0/22", "2001:db8::/46"].map(parsePrefix);
+/** The ports of the host's bridge are named after their containers. */
+export const PORTS = ["container", "neighbor"] as const;
+export type HostLink = (typeof PORTS)[number] | "gateway" | "tunnel" | "uplink";
+
+/** A tun device stands in for WireGuard, because both carry raw IP packets. */
+export type TunnelKind = "vxlan" | "wireguard";
+
+export const RANGES = { 4: parsePrefix("198.18.0.0/22"), 6: parsePrefix("2001:db8::/46") } as const;
 export const TUNNEL = { kind: "vxlan", name: "tunnel", vni: 0x123456, port: 4790, learning: false, mtu: 1450 } as const;
+
+const TUNSETIFF = 0x4004_54ca;
+/** IFF_TUN and IFF_NO_PI. */
+const TUN_FLAGS = 0x1001;
 
 export function addressOf({ subnet, host }: LinkEnd, family: Family): Ip {
   return parseIp(family === 4 ? `198.18.${subnet}.${host}` : `2001:db8:${subnet}::${host}`);
@@ -32,87 +46,110 @@ export function macOf({ subnet, host }: LinkEnd): Mac {
   return `02:00:00:00:0${subnet}:0${host}`;
 }
 
-/** A container, a host that routes it into a VXLAN tunnel, and a peer that ends the tunnel without the cache. */
+/** A container, a host that routes it into a tunnel, and a peer that ends a VXLAN tunnel without the cache. */
 export class TunnelNetwork {
   readonly container: Kernel;
   readonly host: Kernel;
   readonly peer: Kernel;
-  readonly families: readonly Family[];
+  /** The far end of a raw tunnel, which the caller must close. */
+  readonly rawEnd: RawSocket | undefined;
 
-  constructor(scratch: ScratchNamespaces) {
+  constructor(scratch: ScratchNamespaces, kind: TunnelKind) {
     const [container, host, peer] = [scratch.namespace(), scratch.namespace(), scratch.namespace()];
     this.container = container.kernel;
     this.host = host.kernel;
     this.peer = peer.kernel;
-    this.families = this.host.sysctl("net/ipv6/conf/default/disable_ipv6") === "0" ? [4, 6] : [4];
     this.host.setSysctl("net/ipv4/ip_forward", "1");
-    if (this.families.includes(6)) this.host.setSysctl("net/ipv6/conf/all/forwarding", "1");
+    this.host.setSysctl("net/ipv6/conf/all/forwarding", "1");
+    for (const path of ["net/bridge/bridge-nf-call-iptables", "net/bridge/bridge-nf-call-ip6tables"])
+      if (this.host.sysctl(path) !== undefined) this.host.setSysctl(path, "0");
+    this.rawEnd = kind === "vxlan" ? undefined : this.host.enter(openTun);
 
-    const { gateway, tunnel, uplink, peerUplink } = ENDPOINTS;
-    const containerEnd = { name: "eth0", netns: container.netns, mtu: TUNNEL.mtu };
+    const { gateway, neighbor, tunnel, uplink, peerUplink } = ENDPOINTS;
+    const { mtu } = TUNNEL;
     this.host.apply([
-      { do: "link.add", link: { kind: "veth", name: gateway.dev, mtu: TUNNEL.mtu, peer: containerEnd } },
+      { do: "link.add", link: { kind: "bridge", name: gateway.dev } },
+      ...PORTS.flatMap((name): Operation[] => [
+        {
+          do: "link.add",
+          link: { kind: "veth", name, mtu, peer: { name: ENDPOINTS[name].dev, netns: container.netns, mtu } },
+        },
+        { do: "link.set", dev: name, set: { master: gateway.dev, up: true } },
+      ]),
       { do: "link.add", link: { kind: "veth", name: uplink.dev, peer: { name: "eth0", netns: peer.netns } } },
-      ...this.#connect(gateway, ENDPOINTS.container),
-      ...this.#connect(uplink, peerUplink),
-      ...this.#addTunnel(tunnel, ENDPOINTS.peer, peerUplink),
+      ...connect(gateway, ENDPOINTS.container),
+      ...connect(uplink, peerUplink),
+      ...(kind === "vxlan"
+        ? addVxlan(tunnel, ENDPOINTS.peer, peerUplink)
+        : [{ do: "link.set", dev: tunnel.dev, set: { mtu, up: true } } as const, ...addAddresses(tunnel)]),
     ]);
-    this.container.apply([...this.#connect(ENDPOINTS.container, gateway), ...this.#routeThrough(gateway)]);
+    this.container.apply([
+      { do: "link.set", dev: neighbor.dev, set: { mac: macOf(neighbor), up: true } },
+      ...connect(ENDPOINTS.container, gateway),
+      ...routeThrough(gateway),
+    ]);
     this.peer.apply([
-      ...this.#connect(peerUplink, uplink),
-      ...this.#addTunnel(ENDPOINTS.peer, tunnel, uplink),
-      ...this.#routeThrough(tunnel),
+      ...connect(peerUplink, uplink),
+      ...addVxlan(ENDPOINTS.peer, tunnel, uplink),
+      ...routeThrough(tunnel),
     ]);
+    retrySync(() => {
+      const forwards = PORTS.every((name) => this.host.link(name)?.bridgePort?.forwarding);
+      if (!forwards || !this.host.link(gateway.dev)?.bridge?.active) throw new Error("the bridge does not forward");
+    });
   }
 
-  indexOf(role: LinkRole): number {
-    return this.host.link(role)?.index ?? 0;
+  idOf(name: HostLink): { readonly index: number; readonly name: string } {
+    return { index: this.indexOf(name), name };
   }
 
-  /** Attaches the programs to the host's links. */
-  attach(datapath: Datapath): void {
-    for (const role of ROLES) {
-      if (!datapath.attach(this.indexOf(role), role)) throw new Error(`a new ${role} link is unsuitable`);
-    }
+  indexOf(name: HostLink): number {
+    return this.host.link(name)?.index ?? 0;
   }
+}
 
-  /** Makes the container and the peer one network. The container's link is its own bridge. */
-  openShortcut(datapath: Datapath, routeMs: number): void {
-    const [container, tunnel] = [this.indexOf("container"), this.indexOf("tunnel")];
-    datapath.insertPeer(macOf(ENDPOINTS.peer));
-    datapath.shortcut.setLink(container, { bridge: container, mac: macOf(ENDPOINTS.gateway), ranges: RANGES });
-    datapath.shortcut.setLink(tunnel, { bridge: tunnel, mac: macOf(ENDPOINTS.tunnel) });
-    datapath.shortcut.setTerms({ routeMs, ruleset: this.host.nftables.generation() });
-  }
+function openTun(): RawSocket {
+  const descriptor = openSync("/dev/net/tun", constants.O_RDWR | constants.O_NONBLOCK);
+  const request = Buffer.alloc(40);
+  request.write(TUNNEL.name);
+  request.writeUInt16LE(TUN_FLAGS, 16);
+  systemCall("create a tun device", "ioctl", descriptor, TUNSETIFF, request);
+  return new RawSocket(descriptor);
+}
 
-  #addTunnel(own: LinkEnd, other: LinkEnd, remote: LinkEnd): Operation[] {
-    return [
-      { do: "link.add", link: TUNNEL },
-      ...this.#connect(own, other),
-      { do: "fdb.add", entry: { dev: own.dev, mac: macOf(other), remote: addressOf(remote, 4) } },
-    ];
-  }
+function addVxlan(own: LinkEnd, other: LinkEnd, remote: LinkEnd): Operation[] {
+  return [
+    { do: "link.add", link: TUNNEL },
+    ...connect(own, other),
+    { do: "fdb.add", entry: { dev: own.dev, mac: macOf(other), remote: addressOf(remote, 4) } },
+  ];
+}
 
-  /** Static neighbors avoid the wait for duplicate address detection. */
-  #connect(own: LinkEnd, other: LinkEnd): Operation[] {
-    const { dev } = own;
-    return [
-      { do: "link.set", dev, set: { mac: macOf(own), up: true } },
-      ...this.families.flatMap((family): Operation[] => {
-        const address = { ip: addressOf(own, family), length: family === 4 ? 24 : 64 };
-        const neighbor = { dev, ip: addressOf(other, family), mac: macOf(other), permanent: true };
-        return [
-          { do: "address.add", address: { dev, address, noDad: family === 6 } },
-          { do: "neighbor.add", neighbor },
-        ];
+function addAddresses(own: LinkEnd): Operation[] {
+  return FAMILIES.map((family) => {
+    const address = { ip: addressOf(own, family), length: family === 4 ? 24 : 64 };
+    return { do: "address.add", address: { dev: own.dev, address, noDad: family === 6 } };
+  });
+}
+
+/** Static neighbors avoid the wait for duplicate address detection. */
+function connect(own: LinkEnd, other: LinkEnd): Operation[] {
+  const { dev } = own;
+  return [
+    { do: "link.set", dev, set: { mac: macOf(own), up: true } },
+    ...addAddresses(own),
+    ...FAMILIES.map(
+      (family): Operation => ({
+        do: "neighbor.add",
+        neighbor: { dev, ip: addressOf(other, family), mac: macOf(other), permanent: true },
       }),
-    ];
-  }
+    ),
+  ];
+}
 
-  #routeThrough(gateway: LinkEnd): Operation[] {
-    return this.families.map((family) => ({
-      do: "route.add",
-      route: { dst: { ip: { family, value: 0n }, length: 0 }, gateway: addressOf(gateway, family) },
-    }));
-  }
+function routeThrough(gateway: LinkEnd): Operation[] {
+  return FAMILIES.map((family) => ({
+    do: "route.add",
+    route: { dst: { ip: { family, value: 0n }, length: 0 }, gateway: addressOf(gateway, family) },
+  }));
 }
