@@ -9,7 +9,6 @@ import {
   DROP_INVALID,
   FAMILIES,
   openCachedFlow,
-  startCachingHosts,
   useRealFrames,
   waitForCacheState,
   waitForPath,
@@ -22,7 +21,7 @@ atFullLevel(() => {
     this.timeout(TEST_LIMIT_MS);
     const lab = useClusterLab();
 
-    before(() => startCachingHosts(lab, "--nodes", "2", "--docker"));
+    before(() => lab.up("--nodes", "2", "--docker"));
 
     it("carries flows between Docker containers, and releases the link of a removed one", async () => {
       await addRules(lab, DROP_INVALID);
@@ -38,7 +37,7 @@ atFullLevel(() => {
         await openCachedFlow(lab, "udp", path);
       }
       await lab.onHost(2, "docker", "rm", "--force", "server");
-      await waitForCacheState(lab, "idle");
+      await waitForCacheState(lab, "idle", [2]);
       await lab.agree([1, 2], 2);
       expect(lab.log(2)).not.to.include('"level":"error"');
     });

@@ -5,6 +5,7 @@ import { describeLab } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import {
   attachBriefly,
+  crossPath,
   drain,
   expectCut,
   FAMILIES,
@@ -16,12 +17,13 @@ import {
   newPath,
   openCachedFlow,
   openFlow,
+  readCacheReport,
   selectAddress,
   settle,
   useFlowCacheLab,
   vipPath,
-  waitForCacheState,
   waitForPath,
+  waitUntilReleased,
 } from "../support/overlay/flow-cache/flow-cache-lab.ts";
 import { describeCacheLifecycle } from "../support/overlay/flow-cache/flow-cache-lifecycle.ts";
 import { describeCachedFiltering } from "../support/overlay/flow-cache/flow-cache-netfilter.ts";
@@ -112,8 +114,8 @@ describeLab("the flow cache", function () {
       expectCut(flows);
     });
 
-    it("sends no plaintext once encryption is required, and caches again when it is off", async () => {
-      const flows = await cacheAll(FAMILIES.map((family) => newPath(lab, family)));
+    it("sends no plaintext once encryption is required, and caches in either mode", async () => {
+      const flows = await cacheAll(FAMILIES.flatMap((family) => [newPath(lab, family), crossPath(lab, family)]));
       /** Returns the number of copies of the secret on the underlay while each end sends one. */
       const countPlaintext = () => {
         const capture = lab.keep(RawSocket.capture(lab.underlay, "n1"));
@@ -128,8 +130,7 @@ describeLab("the flow cache", function () {
       lab.defer(() => lab.command(1, "encryption", "set", "off"));
       await keepBusy(flows, () => lab.command(1, "encryption", "set", "required"));
       expect(countPlaintext()).to.equal(0);
-      await waitForCacheState(lab, "suspended");
-      for (const flow of flows) flow.exchange(200);
+      for (const flow of flows) await flow.waitUntilCached(lab.kernels);
       expect(countPlaintext()).to.equal(0);
       await lab.command(1, "encryption", "set", "off");
       for (const flow of flows) await flow.waitUntilCached(lab.kernels);
@@ -139,9 +140,10 @@ describeLab("the flow cache", function () {
   describe("the reports", () => {
     it("show the cache in the status and in a trace", async () => {
       const path = newPath(lab, 4);
-      const flow = await openCachedFlow(lab, "tcp", path);
+      const flow = await openCachedFlow(lab, "tcp", vipPath(lab, 4));
       lab.keep(RawSocket.serve(path.server, "tcp", 4, path.port));
       await keepBusy([flow], async () => {
+        await retry(() => expect(readCacheReport(lab, 1)?.connections).to.be.above(0));
         await retry(async () =>
           expect((await lab.tryCommand(1, "status", "--verbose")).stdout).to.match(/^flow cache +active/m),
         );
@@ -153,7 +155,7 @@ describeLab("the flow cache", function () {
     restAtFullLevel();
 
     it("count the bytes of cached flows once", async () => {
-      const paths = [newPath(lab, 4), newPath(lab, 6)];
+      const paths = FAMILIES.flatMap((family) => [newPath(lab, family), crossPath(lab, family)]);
       const [sent, received] = [400 * MIB, 200 * MIB];
       for (const path of paths) {
         const flow = await openCachedFlow(lab, "tcp", path);
@@ -170,7 +172,7 @@ describeLab("the flow cache", function () {
         }
       };
       await retry(expectBytes);
-      await waitForCacheState(lab, "idle");
+      await waitUntilReleased(lab);
       await expectBytes();
     });
   });

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { readStatus } from "../../../../agent/status/status-file.ts";
 import type { Kernel } from "../../../../kernel/kernel.ts";
 import { linuxFiles } from "../../../../kernel/system/file.ts";
-import { createFlowKernel } from "../../../../overlay/flow-cache/kernel/linux.ts";
+import { findFilters } from "../../../../overlay/flow-cache/kernel/filters.ts";
 import type { FlowCacheReport } from "../../../../overlay/flow-cache/report.ts";
 import { runIn, setRealFrames } from "../../kernel/namespace-shell.ts";
 import { isKernelAtLeast } from "../../kernel/release.ts";
@@ -46,46 +46,41 @@ interface RuleOptions {
   readonly type?: string;
 }
 
-const endpoints = LabState.setBy<Record<"client" | "server", LabContainer>>("startFlowCacheCluster");
+const endpoints = LabState.setBy<Record<"client" | "stranger" | "server", LabContainer>>("startFlowCacheCluster");
 const freePorts = new LabState(() => ({ next: 10_000 }));
-const serverPorts = new WeakMap<RawFlow, number>();
+const paths = new WeakMap<RawFlow, FlowPath>();
 
 export const getClient = (lab: ClusterLab): LabContainer => endpoints.get(lab).client;
 export const getServer = (lab: ClusterLab): LabContainer => endpoints.get(lab).server;
 
-/** Starts two hosts, a client container on the first and a server container on the second. */
+/**
+ * Starts two hosts. The first has the client container, and a stranger on another open network. The second has the
+ * server container.
+ */
 export async function startFlowCacheCluster(lab: ClusterLab): Promise<void> {
-  const overlays = ["dcos=9.0.0.0/8,fd01:b::/64", "shut=10.91.0.0/16,fd00:91::/64,isolated"];
-  await startCachingHosts(lab, "--nodes", "2", ...overlays.flatMap((overlay) => ["--overlay", overlay]));
+  const overlays = [
+    "dcos=9.0.0.0/8,fd01:b::/64",
+    "other=10.92.0.0/16,fd00:92::/64",
+    "shut=10.91.0.0/16,fd00:91::/64,isolated",
+  ];
+  await lab.up("--nodes", "2", ...overlays.flatMap((overlay) => ["--overlay", overlay]));
   const portMappings = [{ hostPort: PUBLISHED_PORT, containerPort: PUBLISHED_PORT, protocol: "tcp" }];
   const client = await attachContainer(lab, 1);
   const server = await attachContainer(lab, 2, [], { capabilities: { portMappings } });
-  endpoints.set(lab, { client, server });
+  const stranger = await attachContainer(lab, 1, [], { overlay: "other" });
+  endpoints.set(lab, { client, stranger, server });
   const vips = [`${VIPS[4]}:${VIP_PORT}`, `[${VIPS[6]}]:${VIP_PORT}`];
   const ports = ["tcp", "udp"].map((protocol) => ({ container: VIP_PORT, protocol, vips }));
   const published = { container: PUBLISHED_PORT, host: PUBLISHED_PORT };
-  lab.setTasks(1, "shop", [{ name: "client", addresses: client.addresses }]);
+  lab.setTasks(1, "shop", [
+    { name: "client", addresses: client.addresses },
+    { name: "stranger", addresses: stranger.addresses },
+  ]);
   lab.setTasks(2, "shop", [{ name: "server", addresses: server.addresses, ports: [...ports, published] }]);
   for (const family of FAMILIES) await waitForPath(vipPath(lab, family));
 }
 
-/** Starts hosts that have the cache but not the shortcut. Before Linux 6.6, also allows the qdisc that it needs. */
-export async function startCachingHosts(lab: ClusterLab, ...options: string[]): Promise<void> {
-  await lab.up(...options);
-  for (const node of NODES) await lab.reload(node, { shortcut: "off" });
-  if (isKernelAtLeast(6, 6)) return;
-  for (const node of NODES) {
-    await retry(async () =>
-      expect(await lab.tryCommand(node, "status", "--verbose").then(({ stdout }) => stdout)).to.include(
-        "set flow_cache_qdisc to on",
-      ),
-    );
-    expect(await runIn(lab.host(node), "tc qdisc show")).to.not.include("clsact");
-    await lab.reload(node, { flow_cache_qdisc: "on" });
-  }
-}
-
-/** Returns a path between two containers, with a port that no other test uses. */
+/** Returns a path between two containers, with a port that no other test uses. By default, its flows use an edge. */
 export function newPath(lab: ClusterLab, family: Family, client = getClient(lab), server = getServer(lab)): FlowPath {
   return {
     client: client.kernel,
@@ -95,6 +90,12 @@ export function newPath(lab: ClusterLab, family: Family, client = getClient(lab)
   };
 }
 
+/** Returns a path between two networks. Its busy flows have leases and conntrack entries on both hosts. */
+export function crossPath(lab: ClusterLab, family: Family): FlowPath {
+  return newPath(lab, family, endpoints.get(lab).stranger);
+}
+
+/** The busy flows of this path have leases on the client's host, which translates them. The other host uses an edge. */
 export function vipPath(lab: ClusterLab, family: Family, client = getClient(lab)): FlowPath {
   return { client: client.kernel, server: getServer(lab).kernel, address: VIPS[family], port: VIP_PORT };
 }
@@ -106,7 +107,7 @@ export function waitForPath(path: FlowPath): Promise<void> {
 /** Opens a flow that ends with the test. */
 export function openFlow(lab: ClusterLab, protocol: Protocol, path: FlowPath): RawFlow {
   const flow = lab.keep(RawFlow.open(protocol, path));
-  serverPorts.set(flow, path.port);
+  paths.set(flow, path);
   return flow;
 }
 
@@ -117,8 +118,8 @@ export async function openCachedFlow(lab: ClusterLab, protocol: Protocol, path: 
 }
 
 /**
- * Before Linux 6.6, the programs need a qdisc, and a link drops its output while a qdisc is added. There, a TCP
- * connection causes the attachment. On later kernels, the tests require that it loses no datagram.
+ * Before Linux 6.6, the programs need a qdisc, and a link drops its output while a qdisc is added. There, a cached
+ * TCP connection shows that the attachment is over. On later kernels, the tests require that it loses no datagram.
  */
 export async function prepareForDatagrams(lab: ClusterLab, path: FlowPath): Promise<void> {
   if (!isKernelAtLeast(6, 6)) (await openCachedFlow(lab, "tcp", path)).finish();
@@ -172,9 +173,9 @@ export async function useRealFrames(lab: ClusterLab): Promise<void> {
   }
 }
 
-/** Makes the hosts and both containers verify all checksums in software. */
+/** Makes the hosts and the containers verify all checksums in software. */
 export async function verifyChecksums(lab: ClusterLab): Promise<void> {
-  for (const kernel of [...lab.kernels, getClient(lab).kernel, getServer(lab).kernel])
+  for (const kernel of [...lab.kernels, ...Object.values(endpoints.get(lab)).map(({ kernel }) => kernel)])
     await changeBriefly(lab, kernel, "ethtool -K eth0 rx off", "ethtool -K eth0 rx on");
 }
 
@@ -188,14 +189,23 @@ export async function findTracked(lab: ClusterLab, flow: RawFlow, node: number):
   const { family, protocol, clientPort } = flow;
   const list = `conntrack -L -f ipv${family} -p ${protocol} --sport ${clientPort} -o id`;
   // The server's host sees the backend's port, which the tests keep equal to the virtual IP's.
-  const line = await runIn(lab.host(node), `${list} --dport ${serverPorts.get(flow)}`);
+  const line = await runIn(lab.host(node), `${list} --dport ${paths.get(flow)?.port}`);
   const [, seconds, state, backend = "", id] = /^\w+ +\d+ (\d+) ([A-Z_]+ )?.* src=(\S+) .* id=(\d+)/.exec(line) ?? [];
   return id === undefined ? undefined : { seconds: Number(seconds), state: state?.trim(), backend, id };
 }
 
-/** Waits until both hosts would keep an idle connection for days instead of minutes. */
-export async function expectEstablishedTimeout(lab: ClusterLab, flow: RawFlow): Promise<void> {
-  for (const node of NODES)
+/** Returns the hosts on which a cached flow of {@link vipPath} or {@link crossPath} has a lease. */
+export function listLeasingNodes(flow: RawFlow): readonly number[] {
+  return paths.get(flow)?.address === VIPS[flow.family] ? [1] : NODES;
+}
+
+/** Waits until conntrack would keep an idle connection that had a lease for days instead of minutes. */
+export async function expectEstablishedTimeout(
+  lab: ClusterLab,
+  flow: RawFlow,
+  nodes = listLeasingNodes(flow),
+): Promise<void> {
+  for (const node of nodes)
     await retry(async () => expect((await findTracked(lab, flow, node))?.seconds, `n${node}`).to.be.above(86_400));
 }
 
@@ -212,15 +222,18 @@ export async function waitForCacheState(
   for (const node of nodes) await retry(() => expect(readCacheReport(lab, node), `n${node}`).to.include({ state }));
 }
 
+/** Waits until the agents have released all connections that had leases. */
+export async function waitUntilReleased(lab: ClusterLab): Promise<void> {
+  for (const node of NODES) await retry(() => expect(readCacheReport(lab, node)?.connections, `n${node}`).to.equal(0));
+}
+
 /** Returns the links of a host that have programs of the flow cache, or a qdisc for them. */
 export async function listHooks(lab: ClusterLab, node: number): Promise<string[]> {
   const host = lab.host(node);
   const withQdisc = [...(await runIn(host, "tc qdisc show")).matchAll(/clsact .*dev (\S+)/g)].map(
     ([, name = ""]) => name,
   );
-  const withPrograms = createFlowKernel(host)
-    .findLinks()
-    .map((index) => host.linkAt(index)?.name ?? "");
+  const withPrograms = findFilters(host).map(({ link }) => host.linkAt(link)?.name ?? "");
   return [...new Set([...withQdisc, ...withPrograms])];
 }
 

@@ -1,12 +1,13 @@
 import { expect } from "chai";
 import type { ClusterLab } from "../../lab/cluster.ts";
-import { restAtFullLevel } from "../../level.ts";
+import { byLevel, itAtFullLevel, restAtFullLevel } from "../../level.ts";
 import { MIB, RawFlow, REQUEST } from "../../traffic/raw-flow.ts";
 import { RawSocket } from "../../traffic/raw-socket.ts";
 import { retry } from "../../wait.ts";
 import {
   addRules,
   attachBriefly,
+  crossPath,
   DROP_INVALID,
   drain,
   expectEstablishedTimeout,
@@ -14,6 +15,7 @@ import {
   getClient,
   keepBusy,
   listHooks,
+  listLeasingNodes,
   newPath,
   openCachedFlow,
   openFlow,
@@ -32,7 +34,8 @@ export function describeCacheLifecycle(lab: ClusterLab): void {
     /** Opens connections that break if connection tracking rejects or forgets them. */
     async function openFragileFlows(): Promise<RawFlow[]> {
       const flows: RawFlow[] = [];
-      for (const family of FAMILIES) flows.push(await openCachedFlow(lab, "tcp", vipPath(lab, family)));
+      for (const path of FAMILIES.flatMap((family) => [vipPath(lab, family), crossPath(lab, family)]))
+        flows.push(await openCachedFlow(lab, "tcp", path));
       return useFlows(flows);
     }
 
@@ -95,7 +98,7 @@ export function describeCacheLifecycle(lab: ClusterLab): void {
       }
     });
 
-    it("delivers a flow to the container that reuses the address of a removed one", async () => {
+    itAtFullLevel("delivers a flow to the container that reuses the address of a removed one", async () => {
       const removed = await attachBriefly(lab, 2);
       const paths = FAMILIES.map((family) => newPath(lab, family, getClient(lab), removed));
       const flows = [];
@@ -126,7 +129,8 @@ export function describeCacheLifecycle(lab: ClusterLab): void {
       const start = await endAgent("SIGKILL");
       useFlows(busy);
       await start();
-      for (const flow of idle) await expectEstablishedTimeout(lab, flow);
+      // The other agent can take ten seconds to release an idle connection.
+      for (const flow of idle) await expectEstablishedTimeout(lab, flow, byLevel([1], listLeasingNodes(flow)));
       await expectCached([...busy, ...idle]);
     });
 

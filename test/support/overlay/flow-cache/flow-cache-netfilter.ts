@@ -7,6 +7,7 @@ import { retry, until } from "../../wait.ts";
 import {
   addRules,
   attachBriefly,
+  crossPath,
   DROP_INVALID,
   expectCut,
   expectEstablishedTimeout,
@@ -14,6 +15,7 @@ import {
   findTracked,
   keepBusy,
   LEASE_END_MS,
+  listLeasingNodes,
   NODES,
   newPath,
   openCachedFlow,
@@ -22,6 +24,8 @@ import {
   vipPath,
   waitForCacheState,
   waitForPath,
+  waitUntilReleased,
+  waitUntilUncached,
 } from "./flow-cache-lab.ts";
 
 /** After 2 to 4 GiB, a sequence number looks older than the last one that connection tracking saw. */
@@ -34,29 +38,29 @@ const SHORT_UNACKNOWLEDGED_SECONDS = 40;
 /** Checks that firewalls and connection tracking work with cached flows. */
 export function describeCachedFiltering(lab: ClusterLab): void {
   async function expectForgottenWithin(seconds: number, flow: RawFlow): Promise<void> {
-    for (const node of NODES)
+    for (const node of listLeasingNodes(flow))
       await retry(async () =>
         expect((await findTracked(lab, flow, node))?.seconds ?? 0, `n${node}`).to.be.at.most(seconds),
       );
   }
 
-  for (const family of FAMILIES) {
+  for (const family of casesByLevel(FAMILIES, (each) => each === 4)) {
     describe(`a firewall over IPv${family}`, () => {
-      it("keeps a port closed between containers that have a cached flow", async () => {
+      it("closes a port between containers whose flow was cached", async () => {
+        const flow = await openCachedFlow(lab, "tcp", newPath(lab, family));
         const closed = newPath(lab, family);
         await addRules(lab, `tcp dport ${closed.port} reject with tcp reset`, { hosts: [lab.host(2)] });
-        await openCachedFlow(lab, "tcp", newPath(lab, family));
         expect(() => openFlow(lab, "tcp", closed)).to.throw(/refused/i);
+        await waitUntilUncached(lab, flow, 2);
       });
 
-      it("passes a connection by its state", async () => {
-        const path = newPath(lab, family);
+      it("passes a connection that had a lease by its state", async () => {
+        const flow = await openCachedFlow(lab, "tcp", crossPath(lab, family));
+        flow.transfer(5 * MIB);
         // Bridge netfilter also shows neighbor discovery to the forward hook.
-        await addRules(
-          lab,
-          `ct state established accept; ct state new tcp dport ${path.port} accept; meta l4proto tcp drop`,
-        );
-        (await openCachedFlow(lab, "tcp", path)).transfer(5 * MIB);
+        await addRules(lab, "ct state established accept; meta l4proto tcp drop");
+        await waitForCacheState(lab, "suspended");
+        for (const from of ["server", "client"] as const) flow.transfer(5 * MIB, from);
       });
 
       it("keeps an isolated overlay closed beside its cached flow to a virtual IP", async () => {
@@ -70,7 +74,7 @@ export function describeCachedFiltering(lab: ClusterLab): void {
 
       it("accepts the packets that return to the kernel after a lease", async () => {
         await addRules(lab, DROP_INVALID);
-        const flow = await openCachedFlow(lab, "tcp", newPath(lab, family));
+        const flow = await openCachedFlow(lab, "tcp", crossPath(lab, family));
         flow.transfer(20 * MIB);
         await Bun.sleep(LEASE_END_MS);
         flow.transfer(20 * MIB);
@@ -78,7 +82,7 @@ export function describeCachedFiltering(lab: ClusterLab): void {
 
       it("sees the end of a connection by FIN", async () => {
         await addRules(lab, DROP_INVALID);
-        const flow = await openCachedFlow(lab, "tcp", newPath(lab, family));
+        const flow = await openCachedFlow(lab, "tcp", crossPath(lab, family));
         flow.transfer(20 * MIB);
         flow.finish();
         for (const node of NODES)
@@ -86,7 +90,7 @@ export function describeCachedFiltering(lab: ClusterLab): void {
       });
 
       it("keeps the entry of a busy UDP flow alive", async () => {
-        const flow = await openCachedFlow(lab, "udp", newPath(lab, family));
+        const flow = await openCachedFlow(lab, "udp", crossPath(lab, family));
         const before = await findTracked(lab, flow, 1);
         // Only a packet that passes through the kernel applies the new timeout.
         for (const name of ["udp_timeout", "udp_timeout_stream"]) setConntrack(lab, name, 5000);
@@ -104,7 +108,7 @@ export function describeCachedFiltering(lab: ClusterLab): void {
       const flows: RawFlow[] = [];
       for (const family of FAMILIES)
         for (const protocol of ["tcp", "udp"] as const)
-          flows.push(await openCachedFlow(lab, protocol, newPath(lab, family)));
+          flows.push(await openCachedFlow(lab, protocol, crossPath(lab, family)));
       await keepBusy(flows, async () => {
         await addRules(lab, `th sport { ${flows.map(({ clientPort }) => clientPort)} } drop`, { hosts: [lab.host(2)] });
         await Bun.sleep(LEASE_END_MS);
@@ -121,7 +125,7 @@ export function describeCachedFiltering(lab: ClusterLab): void {
     for (const [family, target, from] of casesByLevel<readonly [4 | 6, typeof vipPath, End]>(
       [
         [4, vipPath, "client"],
-        [6, newPath, "server"],
+        [6, crossPath, "server"],
       ],
       (_, index) => index === 0,
     )) {
@@ -137,7 +141,7 @@ export function describeCachedFiltering(lab: ClusterLab): void {
 
   describe("connection tracking", () => {
     it("keeps its host-wide settings", async () => {
-      await openCachedFlow(lab, "tcp", newPath(lab, 4));
+      await openCachedFlow(lab, "tcp", crossPath(lab, 4));
       const list = "cd /proc/sys/net/netfilter; grep . nf_conntrack_tcp_* nf_conntrack_udp_* nf_conntrack_checksum";
       const defaults = await runIn(lab.createNamespace("defaults").kernel, list);
       // The agent makes this change with or without the cache.
@@ -149,7 +153,7 @@ export function describeCachedFiltering(lab: ClusterLab): void {
       await addRules(lab, DROP_INVALID);
       const open = async (from: End) => {
         const flows: RawFlow[] = [];
-        for (const path of FAMILIES.flatMap((family) => [newPath(lab, family), vipPath(lab, family)])) {
+        for (const path of FAMILIES.flatMap((family) => [crossPath(lab, family), vipPath(lab, family)])) {
           const flow = await openCachedFlow(lab, "tcp", path);
           flow.transfer(5 * MIB, from);
           flows.push(flow);
@@ -162,7 +166,7 @@ export function describeCachedFiltering(lab: ClusterLab): void {
       await Bun.sleep(LEASE_END_MS);
       for (const flow of finished) flow.finish();
       for (const flow of aborted) flow.reset("server");
-      await waitForCacheState(lab, "idle");
+      await waitUntilReleased(lab);
       for (const flow of idle) await expectEstablishedTimeout(lab, flow);
       for (const flow of finished) await expectForgottenWithin(FIN_SECONDS, flow);
       for (const flow of aborted) await expectForgottenWithin(CLOSE_SECONDS, flow);

@@ -1,7 +1,8 @@
 import { expect } from "chai";
+import type { Kernel } from "../../../../kernel/kernel.ts";
 import { runIn } from "../../kernel/namespace-shell.ts";
 import type { ClusterLab } from "../../lab/cluster.ts";
-import type { LabContainer } from "../../policy/lab.ts";
+import { casesByLevel, itAtFullLevel } from "../../level.ts";
 import { countRouted, MIB, PATTERN, type RawFlow, REQUEST, RESPONSE, readCounter } from "../../traffic/raw-flow.ts";
 import { type Family, RawSocket, type SocketOption } from "../../traffic/raw-socket.ts";
 import { retry, until } from "../../wait.ts";
@@ -9,6 +10,7 @@ import {
   addRules,
   attachBriefly,
   changeBriefly,
+  crossPath,
   drain,
   FAMILIES,
   findVeth,
@@ -37,6 +39,10 @@ const UDP_SEGMENT: SocketOption = [17, 103];
 const CHECKSUM_ERRORS = ["IpExtInCsumErrors", "TcpInCsumErrors", "UdpInCsumErrors", "Udp6InCsumErrors"];
 const BUFFER = Buffer.alloc(2 ** 16);
 const LIMIT_BITS_PER_SECOND = 40e6;
+const WAYS = [
+  { way: "on an edge", findPath: newPath },
+  { way: "with a lease", findPath: crossPath },
+] as const;
 
 /** Returns a function that sends one datagram, and returns a field of its IP header on arrival. */
 function observeHeader({ client, server, family }: RawFlow, field: Options): () => number | undefined {
@@ -73,20 +79,21 @@ function countCaptured(capture: RawSocket, { clientPort }: RawFlow): readonly [n
 
 /** Checks that a cached flow's packets arrive as they do through the kernel. */
 export function describeCachedPackets(lab: ClusterLab): void {
-  for (const family of FAMILIES) {
-    describe(`packets over IPv${family}`, () => {
+  const cases = WAYS.flatMap((way) => FAMILIES.map((family) => ({ ...way, family })));
+  for (const { way, findPath, family } of casesByLevel(cases, (each) => each.findPath === newPath)) {
+    describe(`packets ${way} over IPv${family}`, () => {
       it("bypass the IP stack of both hosts", async () => {
-        for (const protocol of ["udp", "tcp"] as const) await openCachedFlow(lab, protocol, newPath(lab, family));
+        for (const protocol of ["udp", "tcp"] as const) await openCachedFlow(lab, protocol, findPath(lab, family));
         await waitForCacheState(lab, "active");
       });
 
       it("bypass it in a stream that GRO joins", async () => {
         await useRealFrames(lab);
-        const flow = await openCachedFlow(lab, "tcp", newPath(lab, family));
-        const readReceived = ({ kernel }: LabContainer) =>
-          readCounter(kernel, family === 4 ? "IpInReceives" : "Ip6InReceives");
+        const path = findPath(lab, family);
+        const flow = await openCachedFlow(lab, "tcp", path);
+        const readReceived = (kernel: Kernel) => readCounter(kernel, family === 4 ? "IpInReceives" : "Ip6InReceives");
         const count = () => [
-          readReceived(getClient(lab)) + readReceived(getServer(lab)),
+          readReceived(path.client) + readReceived(path.server),
           ...lab.kernels.map((host) => countRouted(host, family)),
         ];
         await retry(() => {
@@ -97,7 +104,103 @@ export function describeCachedPackets(lab: ClusterLab): void {
         });
       });
 
-      it("are translated for virtual IPs, also after a lease ends", async () => {
+      it("appear in captures on the uplink, on the veth and in the container", async () => {
+        const flow = await openCachedFlow(lab, "udp", findPath(lab, family));
+        const captures = [
+          RawSocket.capture(lab.host(2), "eth0"),
+          RawSocket.capture(lab.host(2), findVeth(lab, getServer(lab))),
+          RawSocket.capture(getServer(lab).kernel, "eth0"),
+        ].map((capture) => lab.keep(capture));
+        flow.exchange(20);
+        for (const capture of captures) expect(countCaptured(capture, flow)).to.deep.equal([20, 20]);
+      });
+
+      it("lose two hops, and expire on either host", async () => {
+        const path = findPath(lab, family);
+        const flow = await openCachedFlow(lab, "udp", path);
+        expect(observeHeader(flow, RECEIVE_TTL)()).to.equal(62);
+        const countErrors = () => readCounter(path.client, family === 4 ? "IcmpInTimeExcds" : "Icmp6InTimeExcds");
+        for (const hops of [1, 2]) {
+          const before = countErrors();
+          // The hosts limit the rate of ICMP errors.
+          await until(async () => {
+            await flow.waitUntilCached(lab.kernels);
+            flow.client.set(TTL[family], hops);
+            flow.client.send(REQUEST);
+            flow.client.set(TTL[family], 64);
+            expect(drain(flow.server, 20), `a datagram with TTL ${hops}`).to.equal("");
+            return countErrors() > before;
+          }, `a time exceeded message for TTL ${hops}`);
+        }
+      });
+
+      it("keep the sender's DSCP and ECN bits when they change", async () => {
+        const flow = await openCachedFlow(lab, "udp", findPath(lab, family));
+        const observe = observeHeader(flow, RECEIVE_TRAFFIC_CLASS);
+        for (const value of [0x28, 0x2a, 0x03, 0]) {
+          flow.client.set(TRAFFIC_CLASS[family], value);
+          expect([observe(), observe()]).to.deep.equal([value, value]);
+        }
+      });
+
+      it("all get the DSCP that a new rule sets", async () => {
+        const flow = await openCachedFlow(lab, "udp", findPath(lab, family));
+        const action = `${flow.clientPort} ${family === 4 ? "ip" : "ip6"} dscp set ef`;
+        await addRules(lab, `udp sport ${action}; udp dport ${action}`, { hosts: [lab.host(1)] });
+        await waitUntilUncached(lab, flow, 1);
+        const observe = observeHeader(flow, RECEIVE_TRAFFIC_CLASS);
+        expect([...new Set(Array.from({ length: 200 }, observe))]).to.deep.equal([0xb8]);
+      });
+
+      it("cause an ICMP error if they exceed the MTU of a route", async () => {
+        const path = findPath(lab, family);
+        const route = `${path.address} dev m-dcos`;
+        await changeBriefly(lab, lab.host(2), `ip route add ${route} mtu lock 1280`, `ip route del ${route}`);
+        lab.defer(() => runIn(path.client, `ip -${family} route flush cache`));
+        await retry(async () => {
+          const flow = await openCachedFlow(lab, "udp", path);
+          flow.client.send(PATTERN.subarray(0, 1300));
+          const routeText = await runIn(path.client, `ip route get ${path.address}`).finally(() => flow.close());
+          expect(routeText).to.include("mtu 1280");
+        });
+      });
+
+      it("arrive whole if they are fragmented", async () => {
+        const { client, server } = await openCachedFlow(lab, "udp", findPath(lab, family));
+        const datagram = PATTERN.subarray(0, 4000);
+        client.send(datagram);
+        expect(BUFFER.subarray(0, server.receive(BUFFER)).equals(datagram)).to.equal(true);
+      });
+
+      it("have correct checksums, also through virtual IPs", async () => {
+        await useRealFrames(lab);
+        await verifyChecksums(lab);
+        const paths = [findPath(lab, family), vipPath(lab, family)];
+        const kernels = [...paths.map(({ client }) => client), getServer(lab).kernel, ...lab.kernels];
+        const countErrors = () => kernels.map((kernel) => CHECKSUM_ERRORS.map((name) => readCounter(kernel, name)));
+        const before = countErrors();
+        for (const path of paths) {
+          transferBothWays(await openCachedFlow(lab, "tcp", path), 5 * MIB);
+          (await openCachedFlow(lab, "udp", path)).exchange(200);
+        }
+        expect(countErrors()).to.deep.equal(before);
+      });
+
+      it("obey a bandwidth limit that is added later", async () => {
+        await useRealFrames(lab);
+        const flow = await openCachedFlow(lab, "tcp", findPath(lab, family));
+        const root = `dev ${findVeth(lab, getServer(lab))} root`;
+        const limit = `tbf rate ${LIMIT_BITS_PER_SECOND} burst 32k latency 25ms`;
+        await changeBriefly(lab, lab.host(2), `tc qdisc add ${root} ${limit}`, `tc qdisc del ${root}`);
+        await flow.waitUntilCached(lab.kernels);
+        expectLimited(flow, "client");
+      });
+    });
+  }
+
+  for (const family of FAMILIES) {
+    describe(`translated packets over IPv${family}`, () => {
+      it("reach a virtual IP, also after a lease ends", async () => {
         await useRealFrames(lab);
         const [stream, datagrams] = [
           await openCachedFlow(lab, "tcp", vipPath(lab, family)),
@@ -123,99 +226,6 @@ export function describeCachedPackets(lab: ClusterLab): void {
           await cached.waitUntilCached(lab.kernels);
         }
       });
-
-      it("appear in captures on the uplink, on the veth and in the container", async () => {
-        const flow = await openCachedFlow(lab, "udp", newPath(lab, family));
-        const captures = [
-          RawSocket.capture(lab.host(2), "eth0"),
-          RawSocket.capture(lab.host(2), findVeth(lab, getServer(lab))),
-          RawSocket.capture(getServer(lab).kernel, "eth0"),
-        ].map((capture) => lab.keep(capture));
-        flow.exchange(20);
-        for (const capture of captures) expect(countCaptured(capture, flow)).to.deep.equal([20, 20]);
-      });
-
-      it("lose two hops, and expire on either host", async () => {
-        const flow = await openCachedFlow(lab, "udp", newPath(lab, family));
-        expect(observeHeader(flow, RECEIVE_TTL)()).to.equal(62);
-        const countErrors = () =>
-          readCounter(getClient(lab).kernel, family === 4 ? "IcmpInTimeExcds" : "Icmp6InTimeExcds");
-        for (const hops of [1, 2]) {
-          const before = countErrors();
-          // The hosts limit the rate of ICMP errors.
-          await until(async () => {
-            await flow.waitUntilCached(lab.kernels);
-            flow.client.set(TTL[family], hops);
-            flow.client.send(REQUEST);
-            flow.client.set(TTL[family], 64);
-            expect(drain(flow.server, 20), `a datagram with TTL ${hops}`).to.equal("");
-            return countErrors() > before;
-          }, `a time exceeded message for TTL ${hops}`);
-        }
-      });
-
-      it("keep the sender's DSCP and ECN bits when they change", async () => {
-        const flow = await openCachedFlow(lab, "udp", newPath(lab, family));
-        const observe = observeHeader(flow, RECEIVE_TRAFFIC_CLASS);
-        for (const value of [0x28, 0x2a, 0x03, 0]) {
-          flow.client.set(TRAFFIC_CLASS[family], value);
-          expect([observe(), observe()]).to.deep.equal([value, value]);
-        }
-      });
-
-      it("all get the DSCP that a new rule sets", async () => {
-        const flow = await openCachedFlow(lab, "udp", newPath(lab, family));
-        const action = `${flow.clientPort} ${family === 4 ? "ip" : "ip6"} dscp set ef`;
-        await addRules(lab, `udp sport ${action}; udp dport ${action}`, { hosts: [lab.host(1)] });
-        await waitUntilUncached(lab, flow, 1);
-        const observe = observeHeader(flow, RECEIVE_TRAFFIC_CLASS);
-        expect([...new Set(Array.from({ length: 200 }, observe))]).to.deep.equal([0xb8]);
-      });
-
-      it("cause an ICMP error if they exceed the MTU of a route", async () => {
-        const path = newPath(lab, family);
-        const route = `${path.address} dev m-dcos`;
-        await changeBriefly(lab, lab.host(2), `ip route add ${route} mtu lock 1280`, `ip route del ${route}`);
-        lab.defer(() => runIn(getClient(lab).kernel, `ip -${family} route flush cache`));
-        await retry(async () => {
-          const flow = await openCachedFlow(lab, "udp", path);
-          flow.client.send(PATTERN.subarray(0, 1300));
-          const routeText = await runIn(getClient(lab).kernel, `ip route get ${path.address}`).finally(() =>
-            flow.close(),
-          );
-          expect(routeText).to.include("mtu 1280");
-        });
-      });
-
-      it("arrive whole if they are fragmented", async () => {
-        const { client, server } = await openCachedFlow(lab, "udp", newPath(lab, family));
-        const datagram = PATTERN.subarray(0, 4000);
-        client.send(datagram);
-        expect(BUFFER.subarray(0, server.receive(BUFFER)).equals(datagram)).to.equal(true);
-      });
-
-      it("have correct checksums, also through virtual IPs", async () => {
-        await useRealFrames(lab);
-        await verifyChecksums(lab);
-        const kernels = [getClient(lab).kernel, getServer(lab).kernel, ...lab.kernels];
-        const countErrors = () => kernels.map((kernel) => CHECKSUM_ERRORS.map((name) => readCounter(kernel, name)));
-        const before = countErrors();
-        for (const path of [newPath(lab, family), vipPath(lab, family)]) {
-          transferBothWays(await openCachedFlow(lab, "tcp", path), 5 * MIB);
-          (await openCachedFlow(lab, "udp", path)).exchange(200);
-        }
-        expect(countErrors()).to.deep.equal(before);
-      });
-
-      it("obey a bandwidth limit that is added later", async () => {
-        await useRealFrames(lab);
-        const flow = await openCachedFlow(lab, "tcp", newPath(lab, family));
-        const root = `dev ${findVeth(lab, getServer(lab))} root`;
-        const limit = `tbf rate ${LIMIT_BITS_PER_SECOND} burst 32k latency 25ms`;
-        await changeBriefly(lab, lab.host(2), `tc qdisc add ${root} ${limit}`, `tc qdisc del ${root}`);
-        await flow.waitUntilCached(lab.kernels);
-        expectLimited(flow, "client");
-      });
     });
   }
 
@@ -228,9 +238,9 @@ export function describeCachedPackets(lab: ClusterLab): void {
       for (const from of ["client", "server"] as const) expectLimited(flow, from);
     });
 
-    it("stay in order when a lease ends within a burst", async () => {
+    itAtFullLevel("stay in order when a lease ends within a burst", async () => {
       await useRealFrames(lab);
-      const { client, server } = await openCachedFlow(lab, "udp", newPath(lab, 4));
+      const { client, server } = await openCachedFlow(lab, "udp", crossPath(lab, 4));
       const numbers = Array.from({ length: 40 }, (_, index) => index);
       const burst = Buffer.concat(numbers.map((number) => Buffer.alloc(100, number)));
       client.set(UDP_SEGMENT, 100);
