@@ -3,7 +3,15 @@ import type { TrafficReport } from "../../diagnosis/traffic/report.ts";
 import { runIn } from "../support/kernel/namespace-shell.ts";
 import { isKernelAtLeast } from "../support/kernel/release.ts";
 import { describeLab } from "../support/lab/lab.ts";
-import { restAtFullLevel } from "../support/level.ts";
+import { itAtFullLevel, restAtFullLevel } from "../support/level.ts";
+import {
+  countEntries,
+  openLaterFlows,
+  openShortFlow,
+  PROTOCOLS,
+  waitForNetworks,
+} from "../support/overlay/flow-cache/edge-lab.ts";
+import { describeEdgePolicies } from "../support/overlay/flow-cache/edge-policies.ts";
 import {
   addRules,
   attachBriefly,
@@ -16,7 +24,6 @@ import {
   getServer,
   keepBusy,
   listHooks,
-  NODES,
   newPath,
   openFlow,
   PUBLISHED_PORT,
@@ -26,34 +33,20 @@ import {
   verifyChecksums,
   vipPath,
 } from "../support/overlay/flow-cache/flow-cache-lab.ts";
-import { openShortFlow, waitForShortcut } from "../support/overlay/flow-cache/shortcut-lab.ts";
 import { enforcePolicies } from "../support/policy/lab.ts";
 import { type FlowPath, MIB, RawFlow } from "../support/traffic/raw-flow.ts";
 import { encodeEndpoint, RawSocket } from "../support/traffic/raw-socket.ts";
 import { PROBE_MS, REPLY_MS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const DELAYED_ACK_MS = 250;
-const PROTOCOLS = ["tcp", "udp"] as const;
 
-describeLab("the flow cache's shortcut", function () {
+describeLab("the flow cache with edges", function () {
   this.timeout(TEST_LIMIT_MS);
   const lab = useFlowCacheLab();
 
-  before("turn the shortcut on", async () => {
-    await waitForShortcut(lab, { state: "off" });
-    for (const node of NODES) await lab.reload(node, { shortcut: "on" });
-  });
-  beforeEach(() => waitForShortcut(lab, { state: "active", excluded: [] }));
+  beforeEach(() => waitForNetworks(lab, { state: "active", excluded: [] }));
 
-  async function openAll(findPath = (family: 4 | 6) => newPath(lab, family)): Promise<RawFlow[]> {
-    const flows: RawFlow[] = [];
-    for (const family of FAMILIES)
-      for (const protocol of PROTOCOLS) flows.push(await openShortFlow(lab, protocol, findPath(family)));
-    return flows;
-  }
-
-  const countEntries = async (node: number, { family, protocol, clientPort }: RawFlow) =>
-    Number(await runIn(lab.host(node), `conntrack -L -f ipv${family} -p ${protocol} --sport ${clientPort} | wc -l`));
+  const openAll = (findPath = (family: 4 | 6) => newPath(lab, family)) => openLaterFlows(lab, FAMILIES.map(findPath));
 
   /** Connects from a port that another connection may have too. */
   function openFrom(port: number, { client, address, port: serverPort }: FlowPath, listener: RawSocket): RawFlow {
@@ -66,13 +59,12 @@ describeLab("the flow cache's shortcut", function () {
   it("carries flows between nodes without conntrack entries, and says so", async () => {
     for (const flow of await openAll()) {
       if (flow.protocol === "tcp") for (const from of ["client", "server"] as const) flow.transfer(10 * MIB, from);
-      expect([await countEntries(1, flow), await countEntries(2, flow)]).to.deep.equal([0, 0]);
+      expect([await countEntries(lab, 1, flow), await countEntries(lab, 2, flow)]).to.deep.equal([0, 0]);
     }
     await runIn(lab.host(1), "nft list table inet dcos_egress | nft --check --file -");
     const { stdout } = await lab.tryCommand(1, "status", "--verbose");
-    expect(stdout)
-      .to.match(/^shortcut +active on dcos$/m)
-      .and.match(/^flow cache .*, 1 peer$/m);
+    expect(stdout).to.match(/^flow cache +active on dcos, other$/m);
+    await retry(() => expect(lab.agentStatus(1).flowCache).to.include({ state: "active", peers: 1 }));
   });
 
   it("keeps a direct connection and a translated one from the same port apart, in either order", async () => {
@@ -101,27 +93,27 @@ describeLab("the flow cache's shortcut", function () {
 
   it("lowers the ports of translated connections before it becomes active, also after a recent change", async () => {
     const listEgressRules = () => runIn(lab.host(2), "nft list table inet dcos_egress");
-    await lab.reload(2, { shortcut: "off" });
-    await waitForShortcut(lab, { state: "off" }, [2]);
+    await lab.reload(2, { flow_cache: "off" });
+    await waitForNetworks(lab, { state: "off" }, [2]);
     await retry(async () => expect(await listEgressRules()).to.not.include("jump ports"));
-    await lab.reload(2, { shortcut: "on" });
-    await waitForShortcut(lab, { state: "active" }, [2]);
+    await lab.reload(2, { flow_cache: "auto" });
+    await waitForNetworks(lab, { state: "active" }, [2]);
     expect(await listEgressRules()).to.include("jump ports");
   });
 
-  it("gives way to an operator's rule, and returns when the rule is gone", async () => {
+  itAtFullLevel("gives way to an operator's rule, and returns when the rule is gone", async () => {
     const flows = await openAll();
     const path = newPath(lab, 4);
     await keepBusy(flows, async () => {
       await addRules(lab, "meta l4proto { tcp, udp } th dport 10000-19999 drop", { hosts: [lab.host(2)] });
       if (isKernelAtLeast(6, 17)) expect(() => RawFlow.open("tcp", path, PROBE_MS)).to.throw();
       const excluded = [{ network: "dcos", reason: "chain inet operator forward may apply to the traffic" }];
-      await waitForShortcut(lab, { state: "suspended", excluded }, [2]);
+      await waitForNetworks(lab, { state: "suspended", excluded }, [2]);
     });
     expectCut(flows);
     expect(() => RawFlow.open("tcp", path, PROBE_MS)).to.throw();
     expect((await lab.tryCommand(2, "status", "--verbose")).stdout).to.match(
-      /^shortcut +suspended: chain inet operator forward/m,
+      /^flow cache +suspended: chain inet operator forward/m,
     );
     await lab.undo();
     await openShortFlow(lab, "tcp", path);
@@ -134,9 +126,12 @@ describeLab("the flow cache's shortcut", function () {
       return `${header} daddr ${selectAddress(getClient(lab), family)} meta l4proto { tcp, udp } drop`;
     });
     await addRules(lab, ["ct state established,related accept", "ct state invalid drop", ...fromServer].join("; "));
-    await waitForShortcut(lab, { state: "suspended" });
+    for (const node of lab.hosts)
+      await retry(() => expect(lab.agentStatus(node).shortcut?.networks).not.to.include("dcos"));
     for (const flow of flows) for (const from of ["server", "client"] as const) flow.exchange(3, from);
   });
+
+  for (const encryption of ["off", "required"] as const) describeEdgePolicies(lab, encryption);
 
   restAtFullLevel();
 
@@ -155,7 +150,7 @@ describeLab("the flow cache's shortcut", function () {
       for (const from of ["client", "server"] as const) flow.transfer(10 * MIB, from);
     await retry(async () => {
       const flow = lab.keep(RawFlow.open("tcp", newPath(lab, 4, getClient(lab), neighbor)));
-      expect(await countEntries(1, flow)).to.equal(0);
+      expect(await countEntries(lab, 1, flow)).to.equal(0);
     });
   });
 
@@ -177,8 +172,9 @@ describeLab("the flow cache's shortcut", function () {
     const absent = { ...newPath(lab, 4), address: selectAddress(getServer(lab), 4).replace(/\d+$/, "99") };
     expect(() => RawFlow.open("tcp", absent, REPLY_MS)).to.throw("EHOSTUNREACH");
     const tenant = await attachBriefly(lab, 2, [], { overlay: "shut" });
-    const excluded = [{ network: "shut", reason: "the network is isolated" }];
-    await waitForShortcut(lab, { state: "active", networks: ["dcos"], excluded }, [2]);
+    const peer = await attachBriefly(lab, 1, [], { overlay: "shut" });
+    await openAll((family) => newPath(lab, family, peer, tenant));
+    await waitForNetworks(lab, { state: "active", networks: ["dcos", "shut"], excluded: [] }, [2]);
     expect(() => RawFlow.open("tcp", newPath(lab, 4, getClient(lab), tenant), PROBE_MS)).to.throw();
   });
 
@@ -205,10 +201,9 @@ describeLab("the flow cache's shortcut", function () {
     lab.defer(() => enforcePolicies(lab, []));
     await keepBusy(flows, () => enforcePolicies(lab, [{ name: "server", tasks: { name: "server" }, ingress: [] }]));
     expectCut(flows);
-    await waitForShortcut(lab, { excluded: [{ network: "dcos", reason: "the cluster has network policies" }] });
     expect(() => RawFlow.open("tcp", newPath(lab, 4), PROBE_MS)).to.throw();
 
-    // The peers still spare the allowed connections the VXLAN driver, which counts only its own packets.
+    // The peers spare the allowed connections the VXLAN driver, which counts only its own packets.
     await enforcePolicies(lab, [
       { name: "server", tasks: { name: "server" }, ingress: [{ from: [{ name: "client" }] }] },
     ]);
@@ -277,10 +272,10 @@ describeLab("the flow cache's shortcut", function () {
 
   it("works with a peer that has it turned off", async () => {
     const flows = await openAll();
-    lab.defer(() => lab.reload(2, { shortcut: "on" }));
-    await lab.reload(2, { shortcut: "off" });
-    await waitForShortcut(lab, { state: "off" }, [2]);
-    expect(await listHooks(lab, 2)).to.deep.equal(["vtep1024"]);
+    lab.defer(() => lab.reload(2, { flow_cache: "auto" }));
+    await lab.reload(2, { flow_cache: "off" });
+    await waitForNetworks(lab, { state: "off" }, [2]);
+    expect(await listHooks(lab, 2)).to.deep.equal([]);
     for (const flow of flows) flow.exchange(3, "server");
     for (const family of FAMILIES) {
       for (const protocol of PROTOCOLS) {
@@ -298,7 +293,7 @@ describeLab("the flow cache's shortcut", function () {
       for (const flow of flows) {
         const isTracked = async () => {
           flow.exchange(3);
-          return (await countEntries(2, flow)) === 1;
+          return (await countEntries(lab, 2, flow)) === 1;
         };
         await until(isTracked, "a conntrack entry");
       }
@@ -310,10 +305,13 @@ describeLab("the flow cache's shortcut", function () {
     });
   }
 
-  it("leaves no program behind after a cleanup", async () => {
-    await openAll();
-    await lab.signal(1, "SIGKILL");
-    await lab.command(1, "cleanup", "--force", "--cni-bin-dir", lab.path(1, "none"));
-    expect(await listHooks(lab, 1)).to.deep.equal([]);
+  // Mocha runs a suite's own tests before its suites, and this one must come last because it destroys the network.
+  describe("cleanup", () => {
+    it("leaves no program behind", async () => {
+      await openAll();
+      await lab.signal(1, "SIGKILL");
+      await lab.command(1, "cleanup", "--force", "--cni-bin-dir", lab.path(1, "none"));
+      expect(await listHooks(lab, 1)).to.deep.equal([]);
+    });
   });
 });
