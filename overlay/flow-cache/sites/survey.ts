@@ -1,5 +1,6 @@
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { bridgeName } from "../../../cluster/networks/subnet.ts";
+import { CANARY_NAME } from "../../../firewall/agent-ports.ts";
 import type { Kernel, Link, Mac } from "../../../kernel/kernel.ts";
 import { readPeerMac } from "../../../kernel/links/netns.ts";
 import { currentLinks } from "../../../kernel/listings.ts";
@@ -113,7 +114,10 @@ export class Surveyor {
     const links = currentLinks(this.#kernel);
     const byName = new Map(links.map((link) => [link.name, link]));
     const tunnels = listTunnelDevices(overlay.cluster.vni).flatMap((name) => byName.get(name) ?? []);
-    const forwarding = links.filter(({ kind, bridgePort }) => kind === "veth" && bridgePort?.forwarding === true);
+    // The canary is no container, and would make every node load the programs.
+    const forwarding = links.filter(
+      ({ kind, name, bridgePort }) => kind === "veth" && name !== CANARY_NAME && bridgePort?.forwarding === true,
+    );
     const portsOf = Map.groupBy(forwarding, ({ master }) => master);
     const present = new Set(forwarding.map(({ index }) => index));
     for (const index of this.#containerMacs.keys()) if (!present.has(index)) this.#containerMacs.delete(index);
