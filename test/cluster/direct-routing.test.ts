@@ -172,8 +172,6 @@ describeLab("direct routing", function () {
   });
 
   it("takes over busy connections from the flow cache, and hands them back", async () => {
-    lab.configure(1, { ...lab.config(1), flow_cache_qdisc: "on" });
-    await setDirectRouting(lab, 1, "on");
     const keepBusy = (isDone: () => Promise<boolean>) =>
       until(async () => {
         for (let round = 0; round < 50; round++) await expectConnections();
@@ -182,10 +180,11 @@ describeLab("direct routing", function () {
     const isCached = async () => lab.agentStatus(1).flowCache?.state === "active";
     const counter = "add rule inet plain checks iifname eth0 tcp sport 8080 counter";
     const chain = "add chain inet plain checks { type filter hook prerouting priority -400; }";
-    await setDirectRouting(lab, 2, "off");
+    await setDirectRouting(lab, 1, "off");
     await keepBusy(isCached);
     await runInHostNetns(lab, 1, "nft", `add table inet plain; ${chain}; ${counter}`);
-    await setDirectRouting(lab, 2, "on");
+    await setDirectRouting(lab, 1, "on");
+    await keepBusy(async () => lab.agentStatus(1).flowCache?.state === "suspended");
     await keepBusy(async () => /packets \d{4}/.test(await runInHostNetns(lab, 1, "nft", "list table inet plain")));
     await runInHostNetns(lab, 1, "nft", "delete table inet plain");
     await filterUnderlay(lab, "ip saddr 9.0.0.0/8", "ip6 saddr fd01::/16");

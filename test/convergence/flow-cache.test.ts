@@ -17,6 +17,13 @@ const model: Model = {
   documents: ({ vni, port }) => ({
     [NODES_FILE]: { vni, port, overlays: [{ name: "dcos", subnet: "9.0.0.0/8", prefix: 24 }], nodes: [SELF] },
   }),
+  // A node without containers loads no programs.
+  async setUp(host) {
+    await host.shell(`ip netns add task
+      ip link add m-dcos up type bridge
+      ip link add port up master m-dcos type veth peer name eth0 netns task
+      ip -n task link set eth0 up`);
+  },
   interference: () => [`ip link del ${TUNNEL}`],
   // No installed tool lists tcx programs, but `cleanup` finds both kinds of attachment.
   state: (host) =>

@@ -32,7 +32,6 @@ export const BASE_SETTINGS: Input = {
   traffic_counters: "off",
   canary: "off",
   flow_cache: "off",
-  flow_cache_qdisc: "on",
 };
 
 const SET_UP = `

@@ -1,8 +1,9 @@
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { expect } from "chai";
 import type { Labs } from "../support/lab/lab.ts";
 import type { BareHosts } from "../support/machine/bare-hosts.ts";
-import { HANG_MS } from "../support/wait.ts";
+import { HANG_MS, retry } from "../support/wait.ts";
 import { awaitOutput, createPool, runOnce, runOnNode, WEB_SERVER, writePolicyFile, writePoolFile } from "./lab-node.ts";
 
 /** The shape of each command's or route's output; see {@link describeShape}. */
@@ -97,8 +98,7 @@ export async function collectLabShapes(labs: Labs): Promise<Shapes> {
     Bun.$`nsenter --net=${join(labs.root, "lab/n1/netns")} curl -sS --noproxy '*' ${`http://127.0.0.1:62080${path}`}`.text();
 
   await labs.ok("lab", "up", "--nodes", "2", "--l7");
-  // The recordings have the states of a node without the shortcut.
-  await awaitOutput(labs, 1, "config set shortcut off");
+  const inactiveCacheShape = await describeInactiveCache(labs);
   add("lab run", await labs.ok("lab", "run", "--json", "--node", "2", ...WEB_SERVER));
   await labs.ok("lab", "run", "--node", "1", "--name", "idle", "--", "sleep", "1h");
   add("pool create", await createPool(labs));
@@ -107,6 +107,7 @@ export async function collectLabShapes(labs: Labs): Promise<Shapes> {
   await awaitOutput(labs, 1, "node ls --json", '"delayMs"');
   await awaitOutput(labs, 1, "task ls --json", '"mode": "host"');
   for (const command of COMMANDS) await addCommand(command);
+  shapes["status"] = [...new Set([...(shapes["status"] ?? []), ...inactiveCacheShape])].sort();
   // The recordings explain a duration that is now retired.
   add("config explain resync_ms", await awaitOutput(labs, 1, "config explain l7_drain_ms --json"));
   await addChange("overlay backup", join(labs.root, "lab/backup.json"));
@@ -145,6 +146,28 @@ export async function collectLabShapes(labs: Labs): Promise<Shapes> {
   const cleanup = ["dcos-net", "cleanup", "--dry-run", "--json"];
   add("cleanup --dry-run", (await labs.run("lab", "exec", "--node", "1", "--", "env", ...env, ...cleanup)).stdout);
   return shapes;
+}
+
+/** The recordings have states of the flow cache that a node with containers does not report by default. */
+async function describeInactiveCache(labs: Labs): Promise<string[]> {
+  const describeState = (state: string) =>
+    retry(async () => {
+      const shape = describeShape(JSON.parse(await awaitOutput(labs, 1, "status --json")));
+      expect(shape).to.include(`.agent.flowCache.state = ${state}`);
+      return shape.filter((entry) => /^\.agent\.(?:flowCache|shortcut)\./.test(entry));
+    });
+  const path = join(labs.root, "lab/n1/config.json");
+  const configure = async (text: string) => {
+    writeFileSync(path, text);
+    const { agent } = (await labs.status()).nodes[0] ?? {};
+    if (agent?.pid === undefined) throw new Error("n1 has no agent");
+    process.kill(agent.pid, "SIGHUP");
+  };
+  const [idle, original] = [await describeState("idle"), readFileSync(path, "utf8")];
+  await configure(JSON.stringify({ ...JSON.parse(original), flow_cache: "off" }));
+  const off = await describeState("off");
+  await configure(original);
+  return [...idle, ...off];
 }
 
 /** Runs `init` on the first host and `join` on the second, and collects the shapes of their output. */

@@ -19,7 +19,7 @@ const IMPOSSIBLE = [
 /** Only agents up to 0.3.0 ran this hidden command, which logged this event. */
 const REMOVED_COMMAND = { name: "dns linger", logEvent: "an agent answers names again, or none came" };
 /** The changelog has an upgrade step for each. */
-const CHANGED_DEFAULTS = ["l4lb_pool", "shortcut"];
+const CHANGED_DEFAULTS = ["l4lb_pool"];
 const REMOVED_USAGES = ["facts --kind <value> drain", "facts --kind <value> pool"];
 
 /** Placeholder names such as `<file>` are help text. Whether a value is required or variadic is not. */

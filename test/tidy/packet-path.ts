@@ -3,7 +3,7 @@ import { importsOf, type SourceFile, withoutComments } from "./source.ts";
 
 const OWNER = "kernel/packet-path/";
 /** These files of the flow cache decode nftables rules or lay out map entries, with field names that mislead too. */
-const DECODERS = /^overlay\/flow-cache\/(?:shortcut\/(?:expressions|ruleset)|kernel\/layout)\.ts$/;
+const DECODERS = /^overlay\/flow-cache\/(?:sites\/(?:expressions|ruleset)|kernel\/layout)\.ts$/;
 /** These directories number netlink attributes, whose names resemble those of the identifiers. */
 const WIRE_LEVEL =
   /^kernel\/(?:nft|netlink|routing|system|conntrack|ipvs|sockets)\/|^kernel\/trace\/(?:message|base-chains)\.ts$/;

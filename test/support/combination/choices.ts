@@ -12,7 +12,7 @@ export function findChoices(): Choices {
     runtimes: ["cni", "docker"],
     dataPlanes: ["nftables", "socket", ...(existsSync("/proc/net/ip_vs") ? (["ipvs"] as const) : [])],
     uplinks,
-    // The flow cache and direct routing work only without encryption.
+    // Direct routing works only without encryption.
     initialModes: ["off", ...ENCRYPTION_MODES],
     hasLayer7: true,
   };

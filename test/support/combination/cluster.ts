@@ -1,9 +1,7 @@
-import { existsSync } from "node:fs";
 import { expect } from "chai";
 import { answerTo } from "../dns/upstream.ts";
 import { type BpfSandbox, openBpfSandbox } from "../kernel/bpf-sandbox.ts";
 import { runIn } from "../kernel/namespace-shell.ts";
-import { isKernelAtLeast } from "../kernel/release.ts";
 import type { ClusterLab } from "../lab/cluster.ts";
 import { LabState } from "../lab/state.ts";
 import { expectDirectPeer } from "../overlay/direct/direct-cluster.ts";
@@ -13,6 +11,7 @@ import { OUTSIDER } from "../traffic/encrypted-lab.ts";
 import { retry, until } from "../wait.ts";
 import type { Choices, Combination, EncryptionMode, NodeState, State } from "./draw.ts";
 import { buildFirewallScript, buildNodeScript, buildOutsideScript } from "./host-scripts.ts";
+import { listCachedNetworks } from "./model.ts";
 import { buildPolicies } from "./policies.ts";
 import { NODES, type NodeNumber, TENANT_OVERLAY, TENANT_RANGES } from "./topology.ts";
 
@@ -82,7 +81,6 @@ export function buildSettings(lab: ClusterLab, node: NodeNumber, state: NodeStat
     l4lb: state.dataPlane,
     l4lb_cgroup: cgroup,
     l4lb_bpf_dir: pins,
-    flow_cache_qdisc: isKernelAtLeast(6, 6) ? "off" : "on",
   };
 }
 
@@ -119,25 +117,11 @@ export function waitForFeatures(lab: ClusterLab, state: State): Promise<void> {
       const status = lab.agentStatus(node);
       expect(status.vips?.dataplane?.kind, `the data plane of n${node}`).to.equal(nodes[node].dataPlane);
       if (encryption !== "off") expect(status.encryption?.encryptedPeers, `encrypted peers of n${node}`).to.equal(1);
-      // The tenants' flows are always allowed, but they leave the tunnel if their network is routed directly.
-      if (encryption === "off" && !routesDirectly(state) && nodes[node].switches.flow_cache === "auto")
-        expect(status.flowCache?.state, JSON.stringify(status.flowCache)).to.be.oneOf(["active", "suspended"]);
-      const expected = listShortcutNetworks(state, node);
-      // A qdisc on the tunnel suspends the whole flow cache, and a node that has used IPVS may still have services.
-      const mayBeExcluded = status.flowCache?.state === "suspended" || existsSync("/proc/net/ip_vs");
-      const { networks = [] } = status.shortcut ?? {};
-      if (mayBeExcluded) expect(expected, JSON.stringify(status.shortcut)).to.include.members([...networks]);
-      else expect(networks, JSON.stringify(status.shortcut)).to.have.members(expected);
+      expect(status.shortcut?.networks, `n${node}: ${JSON.stringify(status.shortcut)}`).to.have.members(
+        listCachedNetworks(state, node),
+      );
     }
   });
-}
-
-/** See "Shortcut" in docs/guides/fast-paths.md. */
-function listShortcutNetworks({ encryption, policy, isIsolated, nodes }: State, node: NodeNumber): string[] {
-  const { switches, firewall, hasUserRule } = nodes[node];
-  const isOn = switches.shortcut === "on" && switches.flow_cache === "auto";
-  if (!isOn || encryption !== "off" || policy !== "none" || firewall !== "none") return [];
-  return isIsolated || hasUserRule ? ["dcos"] : ["dcos", TENANT_OVERLAY];
 }
 
 /** Only for the start of a seed: after an outage, a node deliberately stays in the tunnel for a growing time. */

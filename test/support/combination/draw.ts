@@ -22,12 +22,11 @@ const GRANTS = [
 /** The values of the settings that a reload applies. */
 const SWITCHES = {
   flow_cache: ["auto", "off"],
-  shortcut: ["on", "off"],
   direct_routing: ["on", "off"],
   protect_tables: ["on", "off"],
   traffic_counters: ["on", "connections", "off"],
 } as const;
-const SHORTCUT_SWITCHES = { flow_cache: "auto", shortcut: "on", direct_routing: "off" };
+const CACHING_SWITCHES = { flow_cache: "auto", direct_routing: "off" };
 
 export type EncryptionMode = (typeof ENCRYPTION_MODES)[number];
 export type Uplink = (typeof UPLINKS)[number];
@@ -65,7 +64,7 @@ export interface State {
 }
 
 export type Event =
-  | { readonly type: "encryption" | "policy" | "isolation" }
+  | { readonly type: "encryption" | "policy" | "edit policy" | "isolation" | "swap addresses" }
   | { readonly type: "replace container"; readonly name: ContainerName }
   | { readonly type: (typeof NODE_EVENTS)[number]; readonly node: NodeNumber };
 
@@ -114,8 +113,11 @@ const EVENT_TYPES = [
     "encryption",
     "policy",
     "policy",
+    "edit policy",
+    "edit policy",
     "isolation",
     "replace container",
+    "swap addresses",
   ] as const),
 ];
 
@@ -129,20 +131,20 @@ export function drawCombination(seed: number, choices: Choices): Combination {
   const drawRuntime = () => pick(random, choices.runtimes);
   const web = drawRuntime();
   const runtimes = { web, near: web, db: drawRuntime(), tenant1: drawRuntime(), tenant2: drawRuntime() };
-  // Most features exclude the shortcut, so a third of the seeds start without them.
-  const isPlain = seed % 3 === 0 && choices.initialModes.includes("off");
+  // A firewall or direct routing can suspend the flow cache, so a third of the seeds start without them.
+  const isCaching = seed % 3 === 0;
   // Direct routing needs both nodes, so they start with the same settings.
-  const switches = { ...drawSwitches(random), ...(isPlain && SHORTCUT_SWITCHES) };
+  const switches = { ...drawSwitches(random), ...(isCaching && CACHING_SWITCHES) };
   const drawNode = (): NodeState => ({
     dataPlane: pick(random, choices.dataPlanes),
-    firewall: isPlain ? "none" : pick(random, FIREWALLS),
+    firewall: isCaching ? "none" : pick(random, FIREWALLS),
     hasUserRule: false,
     switches,
   });
   const initial: State = {
-    encryption: isPlain ? "off" : pick(random, choices.initialModes),
-    policy: isPlain ? "none" : drawPolicy(random),
-    isIsolated: random() < 0.5 && !isPlain,
+    encryption: pick(random, choices.initialModes),
+    policy: drawPolicy(random),
+    isIsolated: random() < 0.5,
     nodes: { 1: drawNode(), 2: drawNode() },
   };
   const steps: Step[] = [];
@@ -160,7 +162,6 @@ export function drawCombination(seed: number, choices: Choices): Combination {
 function drawSwitches(random: Random): Switches {
   return {
     flow_cache: pick(random, SWITCHES.flow_cache),
-    shortcut: pick(random, SWITCHES.shortcut),
     direct_routing: pick(random, SWITCHES.direct_routing),
     protect_tables: pick(random, SWITCHES.protect_tables),
     traffic_counters: pick(random, SWITCHES.traffic_counters),
@@ -203,6 +204,14 @@ function drawStep(random: Random, state: State, choices: Choices): Step {
     }
     case "policy":
       return { event: { type }, state: { ...state, policy: drawOther(state.policy, () => drawPolicy(random)) } };
+    case "edit policy": {
+      // Only one grant changes, so the flows of the others must survive.
+      const [grant, revoked] = [pick(random, GRANTS), state.policy === "none" ? [] : state.policy.revoked];
+      const policy = { revoked: GRANTS.filter((each) => revoked.includes(each) !== (each === grant)) };
+      return { event: { type }, state: { ...state, policy } };
+    }
+    case "swap addresses":
+      return { event: { type }, state };
     case "isolation":
       return { event: { type }, state: { ...state, isIsolated: !state.isIsolated } };
     case "replace container":

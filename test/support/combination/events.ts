@@ -21,7 +21,7 @@ import {
 } from "./host-scripts.ts";
 import { hasNatAnchor, isRefusedByIsolation, suspendsMasquerading, suspendsRules } from "./model.ts";
 import type { Places } from "./places.ts";
-import type { NodeNumber } from "./topology.ts";
+import { type NodeNumber, SWAPPED } from "./topology.ts";
 
 export interface Scene {
   readonly lab: ClusterLab;
@@ -37,6 +37,7 @@ export async function applyEvent(scene: Scene, { event, state }: Step): Promise<
     case "encryption":
       return setEncryption(lab, state.encryption);
     case "policy":
+    case "edit policy":
       return setPolicy(lab, state.policy);
     case "isolation":
       await setIsolation(lab, state.isIsolated);
@@ -44,11 +45,13 @@ export async function applyEvent(scene: Scene, { event, state }: Step): Promise<
       return flows.waitForResets((path) => isRefusedByIsolation(path, state));
     case "replace container":
       return places.replace(event.name);
+    case "swap addresses":
+      return places.replace(...SWAPPED);
     case "reload firewall":
       return reloadFirewall(scene, event.node, { event, state });
     case "toggle user rule":
       await lab.shell(event.node, buildUserRuleScript(state.nodes[event.node].hasUserRule));
-      // The shortcut ends when the agent notices the rule, and a cached connection when its lease ends.
+      // Edges end when the agent notices the rule, and a cached connection when its lease ends.
       await waitForFeatures(lab, state);
       return Bun.sleep(LEASE_END_MS);
     case "reload settings":

@@ -1,6 +1,6 @@
 import { hasProtectedTables } from "../kernel/release.ts";
 import type { Event, Grant, Path, State, Step } from "./draw.ts";
-import { findNode, type NodeNumber, type Place, type Route } from "./topology.ts";
+import { findNode, type NodeNumber, type Place, type Route, SWAPPED, TENANT_OVERLAY } from "./topology.ts";
 
 // The expectations of the combination test. They come from the manual, and never from observing the product.
 
@@ -44,6 +44,8 @@ export function mayEnd(path: Path, state: State, { event, state: next }: Step): 
       return isMasqueraded(path, state) !== isMasqueraded(path, next);
     case "replace container":
       return from === event.name || to === event.name;
+    case "swap addresses":
+      return usesSwapped(path);
     case "switch data plane":
       // Each data plane keeps its own record of a connection's backend.
       return usesVip(path) && findNode(from) === event.node;
@@ -58,6 +60,20 @@ export function mayEnd(path: Path, state: State, { event, state: next }: Step): 
     default:
       return false;
   }
+}
+
+export function usesSwapped({ from, to }: Route): boolean {
+  return SWAPPED.some((name) => name === from || name === to);
+}
+
+/** Returns the networks whose traffic the flow cache takes on a node. See docs/guides/fast-paths.md. */
+export function listCachedNetworks({ encryption, isIsolated, nodes }: State, node: NodeNumber): string[] {
+  const { switches, firewall, hasUserRule } = nodes[node];
+  // The stateful firewall accepts every valid packet of a bridge. The other one depends on the connection's state.
+  if (switches.flow_cache === "off" || firewall === "ct state new") return [];
+  const routesDirectly = switches.direct_routing === "on" && encryption === "off";
+  const hasTenants = !hasUserRule && (isIsolated || !routesDirectly);
+  return [...(routesDirectly ? [] : ["dcos"]), ...(hasTenants ? [TENANT_OVERLAY] : [])];
 }
 
 export function hasNatAnchor({ nodes }: State, node: NodeNumber): boolean {

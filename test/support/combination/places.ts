@@ -48,13 +48,15 @@ export class Places {
     await waitForTasks(lab, [...this.#containers.values()]);
   }
 
-  /** Replaces a container with a new one that has the same name and addresses. */
-  async replace(name: ContainerName): Promise<void> {
-    const previous = this.#containers.get(name);
-    await this.getPeer(name).stop();
-    await previous?.remove();
-    const { addresses } = await this.#startContainer(name, previous?.addresses);
-    expect(addresses).to.deep.equal(previous?.addresses);
+  /** Replaces containers with new ones of the same names. The addresses rotate, so a single one keeps its own. */
+  async replace(...names: readonly ContainerName[]): Promise<void> {
+    const previous = names.map((name) => this.#containers.get(name));
+    for (const name of names) await this.getPeer(name).stop();
+    for (const container of previous) await container?.remove();
+    for (const [index, name] of names.entries()) {
+      const wanted = previous[(index + 1) % names.length]?.addresses;
+      expect((await this.#startContainer(name, wanted)).addresses).to.deep.equal(wanted);
+    }
     // A node that has yet to learn of the removal admits a new connection, and resets it until it knows the new task.
     await waitForTasks(this.#lab, [...this.#containers.values()]);
   }

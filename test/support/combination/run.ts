@@ -12,12 +12,12 @@ import {
 import type { Combination, State, Step } from "./draw.ts";
 import { applyEvent, type Scene } from "./events.ts";
 import { Flows } from "./flows.ts";
-import { isAllowed, mayEnd, suspendsMasquerading, suspendsRules } from "./model.ts";
+import { isAllowed, mayEnd, suspendsMasquerading, suspendsRules, usesSwapped } from "./model.ts";
 import { Places } from "./places.ts";
 
 /**
- * The pauses between two messages of a flow, in seconds. The flow cache takes only flows with 8 packets per second. At
- * that rate, WireGuard can starve the agents on a busy machine, so the flows slow down if the cache does not matter.
+ * The pauses between two messages of a flow, in seconds. Only flows with 8 packets per second get leases. At that rate,
+ * WireGuard can starve the agents on a busy machine, so encrypted flows are slower, and use only edges.
  */
 const GAPS = { plaintext: 0.06, encrypted: 0.2, duringEvents: 0.5 };
 
@@ -71,6 +71,8 @@ async function runStep(scene: Scene, before: State, step: Step): Promise<void> {
   flows.close((path, wasAllowed) => wasAllowed && mayEnd(path, before, step));
   // A replaced container's own attempts end with it, but the forbidden attempts to its address continue.
   if (event.type === "replace container") flows.close(({ from }) => from === event.name);
+  // A forbidden attempt to an address would reach a task with other rights.
+  if (event.type === "swap addresses") flows.close(usesSwapped);
   await applyEvent(scene, step);
   await flows.forbid((path) => !isAllowed(path, state));
   await checkState(scene, state);

@@ -18,6 +18,8 @@ export const CONTAINERS = {
   tenant2: { node: 2, overlay: TENANT_OVERLAY },
 } as const;
 export type ContainerName = keyof typeof CONTAINERS;
+/** These containers can take each other's addresses, and the policies give them different rights. */
+export const SWAPPED = ["web", "near"] as const;
 export const CONTAINER_NAMES = Object.keys(CONTAINERS) as ContainerName[];
 /** `outside` is a machine on the underlay that is not a node. */
 export type Place = ContainerName | "n1" | "n2" | "outside";

@@ -2,7 +2,7 @@ import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node
 import { dirname } from "node:path";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { openLinux } from "../../../kernel/linux.ts";
-import { createFlowKernel } from "../../../overlay/flow-cache/kernel/linux.ts";
+import { findFilters } from "../../../overlay/flow-cache/kernel/filters.ts";
 import { type Peer, startPeer } from "../l4lb/vip-peers.ts";
 import { retry } from "../wait.ts";
 import type { BareHost } from "./bare-hosts.ts";
@@ -94,7 +94,7 @@ export class UpgradeHost {
       for family in -4 -6; do ip $family rule; ip $family route show table all; done`);
     // Link-local routes come and go with a link's carrier and MAC address.
     const lines = text.split("\n").filter((line) => !/fe80::|ff00::/.test(line));
-    const hasFilters = createFlowKernel(this.#enter(`/proc/${this.shell.init}/ns/net`)).findLinks().length > 0;
+    const hasFilters = findFilters(this.#enter(`/proc/${this.shell.init}/ns/net`)).length > 0;
     return [...lines, ...(hasFilters ? ["flow cache"] : [])].sort();
   }
 

@@ -225,7 +225,7 @@ describe("the agent status", () => {
     expect(format(agent)).to.include.members([
       `not checked     all paths: ${reason}`,
       `direct routing  not probed: ${reason}`,
-      `shortcut        suspended: ${reason}`,
+      `flow cache      suspended: ${reason}`,
     ]);
   });
 

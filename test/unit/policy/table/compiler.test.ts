@@ -124,7 +124,11 @@ describe("the policy compiler", () => {
     compile(compiler, input);
     const change = compile(compiler, input, SITES[1]);
     expect([...change.addedChains, ...change.removedChains]).to.deep.equal([]);
-    expect(change.refilledChains.map(({ name }) => name).sort()).to.deep.equal(["refuse_egress", "refuse_ingress"]);
+    expect(change.refilledChains.map(({ name }) => name).sort()).to.deep.equal([
+      "keep_source",
+      "refuse_egress",
+      "refuse_ingress",
+    ]);
   });
 
   it("reaches the contents of a fresh compilation after every sequence of changes", () => {

@@ -4,7 +4,6 @@ import { isAllowed, mayEnd, suspendsMasquerading } from "../../../../support/com
 
 const SWITCHES = {
   flow_cache: "off",
-  shortcut: "off",
   direct_routing: "off",
   traffic_counters: "off",
   protect_tables: "off",
