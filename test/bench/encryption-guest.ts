@@ -1,8 +1,9 @@
 import { ClusterLab } from "../support/lab/cluster.ts";
 import { enforcePolicies } from "../support/policy/lab.ts";
+import { runOnOneCore } from "./cpu-time.ts";
 import { openBareWireguard, openVxlanInIpsec } from "./encryption-paths.ts";
 import type { Measurement } from "./measurement.ts";
-import { comparePaths } from "./path-comparison.ts";
+import { comparePaths, type Row } from "./path-comparison.ts";
 import { CONNECTIONS, ONE_WAY_DATAGRAMS, REQUESTS, STREAM } from "./tunnel-loads.ts";
 import { admitWithin, attachPair, waitForEdge } from "./tunnel-paths.ts";
 
@@ -24,19 +25,12 @@ try {
     const unit = load.unit.replace("/CPU-s", " per 10⁹ instructions");
     // One step of a stream takes as long as twenty slices.
     const count = Math.ceil(Number(runs) / (load === STREAM ? 6 : 1));
-    const measurements = await comparePaths(
-      count,
-      { ...load, unit },
-      {
-        reference: "bare WireGuard",
-        baselines,
-        rows: [
-          ["dcos-net", ours, load === STREAM ? 0.9 : 0.85],
-          ["bare VXLAN in IPsec", ipsec],
-        ],
-        readSeconds: () => performance.now() / 1000,
-      },
-    );
+    const rows: Row[] = [
+      ["dcos-net", ours, load === STREAM ? 0.9 : 0.85],
+      ["bare VXLAN in IPsec", ipsec],
+    ];
+    const comparison = { reference: "bare WireGuard", baselines, rows, readSeconds: () => performance.now() / 1000 };
+    const measurements = await runOnOneCore(() => comparePaths(count, { ...load, unit }, comparison));
     results.push(...measurements);
   }
   await Bun.write(resultFile, JSON.stringify(results));
