@@ -46,7 +46,7 @@ describePeer("the commands that findings print for machine-wide kernel state", Q
       mkdir ${SETTINGS.task_dir}
       (umask 077; head -c 32 /dev/urandom | base64 >${SETTINGS.cluster_secret_file})
       setsid --fork dcos-net agent >/dev/console 2>&1
-      until test -e /sys/class/net/vtep1024; do sleep 1; done`);
+      until test -e /sys/class/net/dcos-wg; do sleep 1; done`);
     await waitForStatus(vm, ({ healthy }) => healthy);
   });
   printsLogsOfFailures(() => ({ console: vm?.readConsole() ?? "" }));

@@ -14,7 +14,7 @@ import { PROBE_SECONDS, REPLY_SECONDS, retry } from "../support/wait.ts";
 const NODE = "192.168.7.11";
 const NEIGHBOR = "192.168.7.12";
 const VIP = "11.1.1.1:80";
-const MODULES = ["bridge", "vxlan", "nf_tables", "nf_conntrack", "ip_vs"];
+const MODULES = ["bridge", "wireguard", "nf_tables", "nf_conntrack", "ip_vs"];
 const SETTINGS = {
   cluster_secret_file: "/etc/dcos-net/secret",
   role: "master",
@@ -96,7 +96,7 @@ describePeer("Debian's stock kernel", QEMU_NEEDS, function () {
       (umask 077; head -c 32 /dev/urandom | base64 >${SETTINGS.cluster_secret_file})
       setsid --fork dcos-net agent >/dev/console 2>&1`);
     // Waiting in the shell first is much cheaper than starting dcos-net repeatedly under emulation.
-    await vm.must("until test -e /sys/class/net/vtep1024; do sleep 1; done");
+    await vm.must("until test -e /sys/class/net/dcos-wg; do sleep 1; done");
     await waitForStatus(vm, ({ healthy, agent }) => healthy && agent?.vips?.dataplane?.kind === "ipvs");
   });
   printsLogsOfFailures(() => ({ console: vm?.readConsole() ?? "" }));
@@ -126,8 +126,7 @@ describePeer("Debian's stock kernel", QEMU_NEEDS, function () {
     expect(await vm.retry(request(NEIGHBOR, "client")), "masquerading").to.equal(NODE);
   });
 
-  it("carries traffic through WireGuard while the agent runs", async () => {
-    expect(await listModules()).to.not.include("wireguard");
+  it("carries traffic through an operator's own WireGuard link while the agent runs", async () => {
     await vm.must(`
       cd /run; umask 077; wg genkey >1.key; wg genkey >2.key
       configure() {
