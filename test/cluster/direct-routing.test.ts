@@ -180,6 +180,8 @@ describeLab("direct routing", function () {
     const isCached = async () => lab.agentStatus(1).flowCache?.state === "active";
     const counter = "add rule inet plain checks iifname eth0 tcp sport 8080 counter";
     const chain = "add chain inet plain checks { type filter hook prerouting priority -400; }";
+    // The rule with which earlier tests count arrivals would suspend the cache.
+    await runInHostNetns(lab, 1, "nft", "add table inet arrivals; delete table inet arrivals");
     await setDirectRouting(lab, 1, "off");
     await keepBusy(isCached);
     await runInHostNetns(lab, 1, "nft", `add table inet plain; ${chain}; ${counter}`);
