@@ -78,7 +78,8 @@ export class Session {
     }
     this.#applied = survey;
     if (clock.monotonic() < this.#sweepAt) return;
-    const flows = yield* this.#whilePaused(this.#edges.sweep());
+    // A sweep changes no verdict, and an idle connection needs its last lease for an RST.
+    const flows = yield* this.#whilePaused(this.#edges.sweep(), false);
     this.#sweepAt = clock.monotonic() + (flows > CROWDED_FLOWS ? SWEEP_MS.crowded : SWEEP_MS.usual);
   }
 
@@ -173,8 +174,8 @@ export class Session {
     }
   }
 
-  *#whilePaused<T>(steps: Steps<T>): Steps<T> {
-    const resume = this.datapath.terms.pause();
+  *#whilePaused<T>(steps: Steps<T>, revokes = true): Steps<T> {
+    const resume = this.datapath.terms.pause(revokes);
     try {
       return yield* steps;
     } finally {

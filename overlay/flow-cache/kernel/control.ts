@@ -29,12 +29,13 @@ export class Terms {
     this.#write();
   }
 
-  /** Also keeps the programs from learning and starting anything. Returns the function that undoes this. */
-  pause(): () => void {
+  /** Keeps the programs from learning and starting anything. Returns the function that undoes this. */
+  pause(revokes = true): () => void {
     const { offset } = CONTROL.ruleset;
     const ruleset = this.#view.getUint32(offset, true);
     this.#view.setUint32(offset, 0, true);
-    this.revoke();
+    if (revokes) this.revoke();
+    else this.#write();
     return () => {
       this.#view.setUint32(offset, ruleset, true);
       this.#write();

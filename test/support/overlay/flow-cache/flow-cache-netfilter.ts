@@ -34,6 +34,8 @@ const WRAPPING_BYTES = 2600 * MIB;
 const [CLOSE_SECONDS, FIN_SECONDS] = [10, 120];
 /** Well above the time after which the agent releases an idle connection. */
 const SHORT_UNACKNOWLEDGED_SECONDS = 40;
+/** The interval at which the agent counts the traffic of edges. */
+const SWEEP_MS = 10_000;
 
 /** Checks that firewalls and connection tracking work with cached flows. */
 export function describeCachedFiltering(lab: ClusterLab): void {
@@ -177,6 +179,19 @@ export function describeCachedFiltering(lab: ClusterLab): void {
     });
 
     restAtFullLevel();
+
+    it("forgets a connection after its RST, whenever that falls between the agent's periodic tasks", async () => {
+      await addRules(lab, DROP_INVALID);
+      for (let elapsed = 0; elapsed <= SWEEP_MS; elapsed += LEASE_END_MS) {
+        const flows: RawFlow[] = [];
+        for (const path of FAMILIES.flatMap((family) => [crossPath(lab, family), vipPath(lab, family)]))
+          flows.push(await openCachedFlow(lab, "tcp", path));
+        for (const flow of flows) flow.transfer(5 * MIB, "server");
+        await Bun.sleep(LEASE_END_MS);
+        for (const flow of flows) flow.reset("server");
+        for (const flow of flows) await expectForgottenWithin(CLOSE_SECONDS, flow);
+      }
+    });
 
     it("passes a server's message through a virtual IP after the timeout of unacknowledged data", async () => {
       await addRules(lab, DROP_INVALID);
