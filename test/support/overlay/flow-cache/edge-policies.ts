@@ -136,25 +136,25 @@ export function describeEdgePolicies(lab: ClusterLab, encryption: "off" | "requi
   }
 
   describe(`with policies and encryption ${encryption}`, () => {
-    if (encryption === "required") {
-      before(() => setEncryption(lab, encryption));
-      after(() => setEncryption(lab, "off"));
-    }
+    if (encryption === "required") before(() => setEncryption(lab, encryption));
     beforeEach(() => enforcePolicies(lab, POLICIES));
-    after(() => enforcePolicies(lab, []));
+    after(async () => {
+      if (encryption === "required") await setEncryption(lab, "off");
+      await enforcePolicies(lab, []);
+    });
 
     it("carries the first and later flows past the hosts' IP stacks and conntrack", async () => {
+      const countAll = (flow: RawFlow) => Promise.all(NODES.map((node) => countEntries(lab, node, flow)));
       for (const path of newPaths()) {
         for (const protocol of PROTOCOLS) {
           const first = await openFlow(lab, protocol, path).waitUntilCached(lab.kernels);
           first.exchange(3, "server");
           // The next flow needs the server's UDP port. The agents delete the stale entries of a first connection.
           if (protocol === "udp") first.close();
-          else
-            for (const node of NODES) await retry(async () => expect(await countEntries(lab, node, first)).to.equal(0));
+          else await retry(async () => expect(await countAll(first)).to.deep.equal([0, 0]));
           const later = await openLaterFlow(lab, protocol, path);
           later.exchange(3, "server");
-          for (const node of NODES) expect(await countEntries(lab, node, later), `n${node}`).to.equal(0);
+          expect(await countAll(later)).to.deep.equal([0, 0]);
         }
       }
     });
