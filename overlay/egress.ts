@@ -8,6 +8,7 @@ import { SOURCE_PORT } from "../kernel/packet-path/rules/agent-fields.ts";
 import {
   hasDirection,
   isAtLeast,
+  isBetween,
   isLinkPair,
   lacksStatus,
   setMark,
@@ -109,7 +110,11 @@ function buildPortRules({ overlays, vni }: Cluster): { chain: Command[]; entry: 
   });
   return {
     chain: buildChain(TABLE, "ports", rules),
-    entry: [[hasStatus("dnat"), isAtLeast(SOURCE_PORT, last + 1), isLinkPair(pairs), jump("ports")]],
+    entry: [
+      [hasStatus("dnat"), isAtLeast(SOURCE_PORT, last + 1), isLinkPair(pairs), jump("ports")],
+      // Such a port stays as it is, unless it is taken. The kernel would then choose from all ports.
+      [isBetween(SOURCE_PORT, first, last), isLinkPair(pairs), jump("ports")],
+    ],
   };
 }
 

@@ -93,7 +93,7 @@ export class Edges {
     try {
       if (connections.length > 0) kernel.enter(() => adoptConnections(connections, new Set(connections)));
     } catch (error) {
-      log.warn("cannot track the flows that leave the flow cache", { problem: messageOf(error) });
+      log.warn("cannot track the connections that leave the shortcut", { problem: messageOf(error) });
     }
   }
 

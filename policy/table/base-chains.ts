@@ -297,7 +297,7 @@ function buildKeepSourceChain(site: Site): Chain {
   const rules = [
     [...isNoTunnel(site, OUTPUT_LINK), accept],
     // Nothing masquerades these connections, and overlay/egress.ts chooses their ports.
-    ...ranges.map((range) => [hasStatus("dnat"), inRange(SOURCE, range), inRange(DESTINATION, range), accept]),
+    ...ranges.map((range) => [inRange(SOURCE, range), inRange(DESTINATION, range), accept]),
     ...FAMILIES.map((family) => [inSet([INPUT_LINK], BRIDGES), translate("snat", family, SOURCE)]),
     ...(hasIpvs ? fromIpvs : []),
   ];

@@ -36,7 +36,7 @@ export const ENCRYPTION: Benchmark = {
 /** The same comparison with the kernel's WireGuard, on Debian's kernel in a machine whose clock counts instructions. */
 export const ENCRYPTION_KERNEL: Benchmark = {
   name: "encryption-kernel",
-  runs: 48,
+  runs: 24,
   whyNot: () =>
     process.getuid?.() === 0 ? (QEMU_NEEDS.unavailable ?? checkPrograms(...QEMU_NEEDS.programs)) : "needs root",
   async run(runs) {

@@ -91,6 +91,19 @@ describeLab("the flow cache with edges", function () {
     }
   });
 
+  it("keeps a connection to a published port apart from a later one that has its translated port", async () => {
+    const direct = { ...newPath(lab, 4), port: PUBLISHED_PORT };
+    (await openShortFlow(lab, "tcp", direct)).finish();
+    const listener = lab.keep(RawSocket.serve(direct.server, "tcp", 4, PUBLISHED_PORT));
+    const published = openFrom(50_100, { ...direct, address: "10.77.0.2" }, listener);
+    const entry = await runIn(lab.host(2), "conntrack -L -p tcp --sport 50100");
+    const translatedPort = Number(/ dport=\d+ .* dport=(\d+) /.exec(entry)?.[1]);
+    expect(translatedPort, entry).to.be.below(32_768);
+    // The client's node can choose that port for a virtual IP, and so can a client with a wide range of ports.
+    const later = openFrom(translatedPort, direct, listener);
+    for (const flow of [published, later, published]) flow.exchange(3);
+  });
+
   it("lowers the ports of translated connections before it becomes active, also after a recent change", async () => {
     const listEgressRules = () => runIn(lab.host(2), "nft list table inet dcos_egress");
     await lab.reload(2, { flow_cache: "off" });

@@ -105,7 +105,12 @@ describeLab("the service map", function () {
       "web.lab db.lab tcp/80 - 1 0",
       "job.lab db.lab tcp/81 - 0 3",
     );
-    const report = await read("--service", "db", "--node", "n2");
+    // The flow cache can report a connection's bytes one reading after its start.
+    const report = await eventually(
+      HANG_MS,
+      () => read("--service", "db", "--node", "n2"),
+      ({ total }) => total.receivedBytes >= DOWNLOAD_BYTES / 2,
+    );
     expect(new OpenApi().problemOf("/v1/traffic", 200, report)).to.equal(undefined);
     expect(report.pairs.map(({ client }) => client.name)).to.deep.equal(["job.lab", "web.lab"]);
     expect(report.total.receivedBytes).to.be.closeTo(DOWNLOAD_BYTES, DOWNLOAD_BYTES / 2);

@@ -44,7 +44,7 @@ export async function runGuestProgram(vm: QemuHost, program: string, setup: stri
     (set +e; /suite/bun /suite/${program}; echo $? >/run/suite.status) >>/run/suite.log 2>&1 &`);
   let [output, status] = ["", ""];
   while (status === "") {
-    status = await vm.must("sleep 20; cat /run/suite.status 2>/dev/null || true");
+    status = await vm.must("sleep 3; cat /run/suite.status 2>/dev/null || true");
     const log = await vm.must("cat /run/suite.log");
     process.stdout.write(log.slice(output.length));
     output = log;

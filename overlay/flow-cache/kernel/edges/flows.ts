@@ -25,13 +25,13 @@ export function admitPacket(p: Program, family: Family, sender: End, symbols: Ru
   p.block((admitted) => {
     for (const direction of directions) {
       p.block((unknown) => {
-        findFlow(p, family, sender, direction, unknown);
+        findFlow(p, family, direction, unknown);
         findEdge(p, family, sender, direction);
         followFlow(p, family, direction);
         p.jump(admitted);
       });
     }
-    requireOpening(p, family, sender);
+    requireOpening(p, family);
     p.requireOpenTerms();
     requireExaminedRules(p, symbols);
     copyTuple(p, family, "same");
@@ -43,12 +43,12 @@ export function admitPacket(p: Program, family: Family, sender: End, symbols: Ru
 }
 
 /** Passes the packet on unless it can be the first one of a flow. */
-export function requireOpening(p: Program, family: Family, sender?: End): void {
+export function requireOpening(p: Program, family: Family): void {
   p.block((opens) => {
     p.get("r0", FLAGS).jumpIf("r0", "==", TCP_FLAG.syn, opens).jumpIf("r0", "!=", TCP_FLAG.ack, PASS);
     p.require(onStack(localKey(family).protocol), PROTOCOL.udp);
   });
-  if (sender === "port") requireClientPort(p, family, "source");
+  requireClientPort(p, family, "source");
 }
 
 /** Adds a flow with the packet's tuple. Passes the packet on if the flow exists, or if there is no room. */
@@ -60,11 +60,10 @@ export function addFlow(p: Program, family: Family, state: "unanswered" | "answe
 }
 
 /** Leaves the tuple of the flow's client in `otherKey`. */
-function findFlow(p: Program, family: Family, sender: End, direction: Direction, unknown: string): void {
+function findFlow(p: Program, family: Family, direction: Direction, unknown: string): void {
   const key = onStack(otherKey(family));
-  // This node's NAT gives local clients lower ports, so that their tuples never equal those of a flow.
-  const isClientLocal = (sender === "port") === (direction === "request");
-  if (isClientLocal) requireClientPort(p, family, direction === "request" ? "source" : "destination", unknown);
+  // NAT chooses lower ports, on the client's and on the server's node, so its tuples never equal those of a flow.
+  requireClientPort(p, family, direction === "request" ? "source" : "destination", unknown);
   if (direction === "reply") p.get("r0", FLAGS).jumpIf("r0", "==", TCP_FLAG.syn, unknown);
   copyTuple(p, family, direction === "request" ? "same" : "reversed");
   p.lookUp(R.note, `flows${family}`, key, unknown);

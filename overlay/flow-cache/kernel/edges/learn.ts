@@ -17,7 +17,6 @@ export function learnEdge(p: Program, family: Family): void {
   const key = localKey(family);
   p.jumpIfDifferent(onStack(key), inNote(NOTE.key), PASS);
   requireEvidentClient(p, family);
-  p.block((isRemote) => requireClientPort(requireLocal(p, onStack(LOCAL.from), isRemote), family, "source"));
   p.requireOpenTerms().jumpIfDifferent(inNote(NOTE.generation), ["r2", CONTROL.generation], PASS);
   for (const end of [LOCAL.from, LOCAL.to]) {
     p.block((isRemote) => {
@@ -49,18 +48,14 @@ export function learnEdge(p: Program, family: Family): void {
 
 /** Conntrack takes the server for the client if it has missed a connection's start, so the ports must agree with it. */
 function requireEvidentClient(p: Program, family: Family): void {
+  requireClientPort(p, family, "source");
   p.block((isEvident) => {
     p.get("r0", onStack(LOCAL.flags))
       .jumpIf("r0", "==", TCP_FLAG.syn, isEvident)
       .jumpIf("r0", "!=", TCP_FLAG.ack, PASS);
-    p.block((isUdp) => {
-      p.require(onStack(localKey(family).protocol), PROTOCOL.tcp, isUdp);
-      requireClientPort(p, family, "source");
-      requireClientPort(p, family, "destination", isEvident);
-      p.jump(PASS);
-    });
+    p.require(onStack(localKey(family).protocol), PROTOCOL.tcp, isEvident);
     requireClientPort(p, family, "destination", isEvident);
-    requireClientPort(p, family, "source");
+    p.jump(PASS);
   });
 }
 

@@ -1,20 +1,34 @@
 import { expect } from "chai";
-import { openConntrackReader } from "../../../../kernel/conntrack/entry.ts";
 import { invertTuple, type Tuple } from "../../../../kernel/conntrack/linux.ts";
 import { FAMILIES, type Family, formatIp, parseIp } from "../../../../lib/address.ts";
 import { runSteps } from "../../../../lib/scheduling/steps.ts";
 import { EGRESS_TABLE } from "../../../../overlay/egress.ts";
-import { Edges, type EdgesOptions } from "../../../../overlay/flow-cache/edges.ts";
-import { FLOW } from "../../../../overlay/flow-cache/kernel/edges/layout.ts";
-import { type Counts, readLinks } from "../../../../overlay/flow-cache/kernel/edges/table.ts";
-import { encodeKey } from "../../../../overlay/flow-cache/kernel/entries.ts";
-import { PROTOCOL, TCP_FLAG } from "../../../../overlay/flow-cache/kernel/headers.ts";
-import type { Connection } from "../../../../overlay/flow-cache/kernel/model.ts";
-import { releaseLeftovers } from "../../../../overlay/flow-cache/leftovers.ts";
-import { type FakeClock, fakeClock } from "../../fake-clock.ts";
-import { countRouted, RawFlow, readCounter } from "../../traffic/raw-flow.ts";
-import type { Protocol } from "../../traffic/raw-socket.ts";
+import { readLinks } from "../../../../overlay/flow-cache/kernel/edges/table.ts";
+import { PROTOCOL } from "../../../../overlay/flow-cache/kernel/headers.ts";
+import { RawFlow, readCounter } from "../../traffic/raw-flow.ts";
 import { retrySync } from "../../wait.ts";
+import { describeEnds } from "./edge-ends.ts";
+import {
+  answer,
+  countAll,
+  counted,
+  describeFlow,
+  edges,
+  establish,
+  type Flow,
+  hasFlow,
+  isShort,
+  listEdges,
+  OTHER,
+  open,
+  readEntry,
+  rig,
+  SYN,
+  send,
+  start,
+  takePort,
+  UNKNOWN_MAC,
+} from "./edge-rig.ts";
 import {
   addEthernetHeader,
   buildFragments,
@@ -26,107 +40,18 @@ import {
 import {
   ENTRANCES,
   type Entrance,
-  FlowRig,
   findTestSymbols,
   OLD_KERNEL,
   PEER,
-  type RigOptions,
   runIn,
   SERVER_PORT,
-  STRICT_LOG,
   useOneCpu,
 } from "./flow-rig.ts";
 import { addressOf, ENDPOINTS, macOf } from "./tunnel-network.ts";
 
 const PROTOCOLS = ["tcp", "udp"] as const;
 const TUNNELS = ["vxlan", "wireguard"] as const;
-const OTHER = { container: "uplink", uplink: "container" } as const;
-const SYN = { tcpFlags: TCP_FLAG.syn, payload: new Uint8Array() };
 const ICMP = { 4: { errors: [3, 11, 12], echo: 8 }, 6: { errors: [1, 2, 3, 4], echo: 128 } } as const;
-const UNKNOWN_MAC = "02:00:00:00:09:09";
-const IDLE_EDGE_MS = 300_000;
-
-/** The original direction is the container's, whichever end is the client. */
-interface Flow extends Connection {
-  readonly client: Entrance;
-  /** The tuple of the client's packets. */
-  readonly request: Tuple;
-}
-
-let rig: FlowRig;
-let edges: Edges;
-let options: EdgesOptions & { readonly clock: FakeClock };
-let counted: (Tuple & Counts & { readonly isClientLocal: boolean })[];
-let nextPort: number;
-
-function start(rigOptions: RigOptions = {}): void {
-  rig?.[Symbol.dispose]();
-  rig = new FlowRig(rigOptions);
-  [counted, nextPort] = [[], 40_000];
-  options = {
-    kernel: rig.network.host,
-    clock: fakeClock(),
-    log: STRICT_LOG,
-    countEdge: (edge, counts, isClientLocal) => counted.push({ ...edge, ...counts, isClientLocal }),
-  };
-  edges = new Edges(Object.values(rig.datapath.edges), options);
-}
-
-function describeFlow(
-  protocol: Protocol,
-  family: Family,
-  client: Entrance = "container",
-  changes: Partial<Tuple> = {},
-): Flow {
-  const { original, reply } = rig.describe(protocol, family);
-  const request = {
-    ...(client === "container" ? original : reply),
-    sourcePort: nextPort++,
-    destinationPort: SERVER_PORT,
-    ...changes,
-  };
-  const sent = client === "container" ? request : invertTuple(request);
-  return { original: sent, reply: invertTuple(sent), client, request };
-}
-
-const countAll = () => countRouted(rig.network.host, 4) + countRouted(rig.network.host, 6);
-const listEdges = (family: Family) => rig.datapath.edges[family].listEdges();
-const hasFlow = ({ request }: Flow) => rig.datapath.edges[request.source.family].hasFlow(request);
-
-/** Returns true if the frame came out without being forwarded by the host's IP stack. */
-function isShort(at: Entrance, frame: Buffer): boolean {
-  const before = countAll();
-  rig.forward(at, frame);
-  return countAll() === before;
-}
-
-const send = (flow: Flow, inner?: FrameOptions) => isShort(flow.client, rig.build(flow.client, flow, inner));
-const answer = (flow: Flow, inner?: FrameOptions) =>
-  isShort(OTHER[flow.client], rig.build(OTHER[flow.client], flow, inner));
-
-/** Sends a flow's first packet and its answer. The first flow of an edge teaches it. */
-function establish(...args: Parameters<typeof describeFlow>): Flow {
-  const flow = describeFlow(...args);
-  send(flow, SYN);
-  expect(answer(flow, { tcpFlags: TCP_FLAG.syn | TCP_FLAG.ack }), "the answer is short").to.equal(true);
-  return flow;
-}
-
-function open(protocol: Protocol, family: Family, port = SERVER_PORT): RawFlow {
-  const { container: client, peer: server } = rig.network;
-  const address = formatIp(addressOf(ENDPOINTS.peer, family));
-  return rig.own(RawFlow.open(protocol, { client, server, address, port }));
-}
-
-function readEntry({ request }: Flow) {
-  return rig.own(openConntrackReader((action) => rig.network.host.enter(action))).get(request);
-}
-
-function expire({ request }: Flow): void {
-  const [flows, key] = [rig.map(`flows${request.source.family}`), encodeKey(request)];
-  const { offset, bytes } = FLOW.until;
-  flows.set(key, (flows.get(key) ?? expect.fail("there is no flow")).fill(0, offset, offset + bytes));
-}
 
 /** Checks the programs and the maps of edges, without an agent. */
 export function describeEdgePrograms(): void {
@@ -408,7 +333,7 @@ function describeLearning(family: Family): void {
     for (const protocol of PROTOCOLS) {
       for (const client of ENTRANCES) {
         // The server has the higher port, so its packets look like a client's.
-        const flow = describeFlow(protocol, family, client, { sourcePort: SERVER_PORT, destinationPort: nextPort++ });
+        const flow = describeFlow(protocol, family, client, { sourcePort: SERVER_PORT, destinationPort: takePort() });
         expect([send(flow), answer(flow), send(flow), answer(flow)]).not.to.include(true);
       }
     }
@@ -547,10 +472,13 @@ function describeAdmission(family: Family): void {
 
   it("starts no flow under unexamined rules, during a pause, or from a port that NAT can choose", () => {
     const flow = establish("tcp", family);
-    const starts = (sourcePort = nextPort++) =>
+    const starts = (sourcePort = takePort()) =>
       rig.run("container", rig.build("container", describeFlow("tcp", family, "container", { sourcePort }), SYN))
         .isTaken;
     expect([starts(), starts(32_768), starts(32_767)]).to.deep.equal([true, true, false]);
+    establish("tcp", family, "uplink");
+    const arrives = (sourcePort: number) => send(describeFlow("tcp", family, "uplink", { sourcePort }), SYN);
+    expect([32_768, 32_767].map(arrives)).to.deep.equal([true, false]);
     const resume = rig.datapath.terms.pause();
     expect([starts(), send(flow)]).to.deep.equal([false, true]);
     resume();
@@ -587,98 +515,4 @@ function describeAdmission(family: Family): void {
       expect([send(newEdge), answer(newEdge)]).to.deep.equal([kind === "flows", true]);
     });
   }
-}
-
-function describeEnds(family: Family): void {
-  const expectTracked = (flow: Flow): void => {
-    expect([hasFlow(flow), readEntry(flow)?.original]).to.deep.equal([false, flow.request]);
-    expect([answer(flow), send(flow)]).to.deep.equal([false, false]);
-  };
-  /** The second flow of each edge has never had a conntrack entry. */
-  const establishAll = (): Flow[] =>
-    PROTOCOLS.flatMap((protocol) =>
-      ENTRANCES.flatMap((client) => [1, 2].map(() => establish(protocol, family, client))),
-    );
-
-  it("starts no flow after the deadline, and returns a flow to the kernel with its client's next plain packet", () => {
-    const flows = establishAll().filter((_, index) => index % 2 === 1);
-    rig.grant(0);
-    for (const flow of flows) {
-      const isTcp = flow.request.protocol === PROTOCOL.tcp;
-      const next = describeFlow(isTcp ? "tcp" : "udp", family, flow.client);
-      expect([send(next, SYN), hasFlow(next), answer(flow)]).to.deep.equal([false, false, true]);
-      if (isTcp) expect(send(flow, { tcpFlags: TCP_FLAG.fin | TCP_FLAG.ack }), "a FIN").to.equal(true);
-      expect(send(flow)).to.equal(false);
-      expectTracked(flow);
-    }
-  });
-
-  it("gives its flows to conntrack in their direction when it is retired, and leaves other edges alone", () => {
-    const flows = establishAll();
-    const [reversed, closed] = [establish("udp", family), establish("tcp", family)];
-    const kept = establish("udp", family, "container", { destinationPort: SERVER_PORT + 1 });
-    // A packet that the programs leave to the kernel makes conntrack take the server for the client.
-    rig.setPorts({ containerMac: UNKNOWN_MAC });
-    rig.datapath.terms.pause();
-    answer(reversed);
-    expect(readEntry(reversed)?.original).to.deep.equal(reversed.reply);
-    rig.setPorts();
-    send(closed, { tcpFlags: TCP_FLAG.rst });
-    runSteps(edges.retire(({ tuple }) => tuple.destinationPort === SERVER_PORT));
-    for (const flow of [...flows, reversed]) expectTracked(flow);
-    expect([hasFlow(closed), readEntry(closed)]).to.deep.equal([false, undefined]);
-    expect([listEdges(family).length, send(kept)]).to.deep.equal([1, true]);
-    expect(counted, "the last counts").to.have.length(4);
-  });
-
-  it("gives conntrack no flow of a container that has ended", () => {
-    establish("tcp", family);
-    const flow = establish("tcp", family);
-    rig.network.host.apply([{ do: "link.delete", dev: "container" }]);
-    runSteps(edges.retire(() => true));
-    expect([hasFlow(flow), readEntry(flow), listEdges(family)]).to.deep.equal([false, undefined, []]);
-  });
-
-  it("closes a flow after both FINs or an RST, and reopens it if the RST was spurious", () => {
-    const flow = establish("tcp", family);
-    const stateAfter = (sender: typeof send, tcpFlags: number) => {
-      expect(sender(flow, { tcpFlags })).to.equal(true);
-      return Object.keys(rig.datapath.edges[family].listFlows()).join();
-    };
-    const fin = TCP_FLAG.fin | TCP_FLAG.ack;
-    const states = [
-      stateAfter(answer, TCP_FLAG.rst),
-      stateAfter(send, TCP_FLAG.ack),
-      stateAfter(send, fin),
-      stateAfter(answer, fin),
-    ];
-    expect(states).to.deep.equal(["closing", "open", "open", "closing"]);
-  });
-
-  it("loses its expired flows in a sweep, and is forgotten when it has been idle without flows", async () => {
-    const [lasting, swept, resumed] = [establish("tcp", family), establish("udp", family), establish("udp", family)];
-    for (const flow of [swept, resumed]) expire(flow);
-    expect([answer(resumed), hasFlow(resumed)], "an expired flow never continues").to.deep.equal([false, false]);
-    expect([runSteps(edges.sweep()), hasFlow(swept), hasFlow(lasting)]).to.deep.equal([2, false, true]);
-    for (const [ms, left] of [
-      [IDLE_EDGE_MS - 1, 2],
-      [1, 1],
-    ] as const) {
-      await options.clock.advance(ms);
-      runSteps(edges.sweep());
-      expect(listEdges(family)).to.have.length(left);
-    }
-    expect(send(lasting)).to.equal(true);
-  });
-
-  it("outlives a killed agent, whose successor stops the programs and gives the flows to conntrack", () => {
-    const flows = establishAll();
-    rig.datapath.close();
-    expect(flows.map((flow) => send(flow))).not.to.include(false);
-    runSteps(releaseLeftovers({ ...options, tracking: { resume: () => [] } as never }));
-    for (const flow of flows) {
-      expect(readEntry(flow)?.original).to.deep.equal(flow.request);
-      expect([answer(flow), send(flow), send(flow)]).not.to.include(true);
-    }
-  });
 }

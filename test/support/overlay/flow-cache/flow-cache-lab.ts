@@ -194,16 +194,11 @@ export async function findTracked(lab: ClusterLab, flow: RawFlow, node: number):
   return id === undefined ? undefined : { seconds: Number(seconds), state: state?.trim(), backend, id };
 }
 
-/** Returns the hosts on which a cached flow of {@link vipPath} or {@link crossPath} has a lease. */
-export function listLeasingNodes(flow: RawFlow): readonly number[] {
-  return paths.get(flow)?.address === VIPS[flow.family] ? [1] : NODES;
-}
-
 /** Waits until conntrack would keep an idle connection that had a lease for days instead of minutes. */
 export async function expectEstablishedTimeout(
   lab: ClusterLab,
   flow: RawFlow,
-  nodes = listLeasingNodes(flow),
+  nodes: readonly number[] = NODES,
 ): Promise<void> {
   for (const node of nodes)
     await retry(async () => expect((await findTracked(lab, flow, node))?.seconds, `n${node}`).to.be.above(86_400));

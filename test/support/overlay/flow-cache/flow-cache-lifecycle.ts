@@ -15,7 +15,7 @@ import {
   getClient,
   keepBusy,
   listHooks,
-  listLeasingNodes,
+  NODES,
   newPath,
   openCachedFlow,
   openFlow,
@@ -130,7 +130,7 @@ export function describeCacheLifecycle(lab: ClusterLab): void {
       useFlows(busy);
       await start();
       // The other agent can take ten seconds to release an idle connection.
-      for (const flow of idle) await expectEstablishedTimeout(lab, flow, byLevel([1], listLeasingNodes(flow)));
+      for (const flow of idle) await expectEstablishedTimeout(lab, flow, byLevel([1], NODES));
       await expectCached([...busy, ...idle]);
     });
 

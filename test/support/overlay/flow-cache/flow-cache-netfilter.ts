@@ -15,7 +15,6 @@ import {
   findTracked,
   keepBusy,
   LEASE_END_MS,
-  listLeasingNodes,
   NODES,
   newPath,
   openCachedFlow,
@@ -40,7 +39,7 @@ const SWEEP_MS = 10_000;
 /** Checks that firewalls and connection tracking work with cached flows. */
 export function describeCachedFiltering(lab: ClusterLab): void {
   async function expectForgottenWithin(seconds: number, flow: RawFlow): Promise<void> {
-    for (const node of listLeasingNodes(flow))
+    for (const node of NODES)
       await retry(async () =>
         expect((await findTracked(lab, flow, node))?.seconds ?? 0, `n${node}`).to.be.at.most(seconds),
       );
