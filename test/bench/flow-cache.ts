@@ -32,7 +32,7 @@ export const FLOW_CACHE = defineBenchmark("flow-cache", async (open, add) => {
   const [cniLab, dockerLab, swarm, control] = [open(), open(), open(), open()];
   const overlays = [await openDockerOverlay(swarm), await openDockerOverlay(control)] as const;
   const locals = [await addNeighbor(swarm, overlays[0]), await addNeighbor(control, overlays[1])] as const;
-  const [{ cni, vip }, { docker, closed, local }] = [await openCni(cniLab), await openDocker(dockerLab)];
+  const [{ cni, vip, cniLocal }, { docker, closed, local }] = [await openCni(cniLab), await openDocker(dockerLab)];
   const compare = (load: Load, rows: readonly Row[], baselines = overlays, suffix = "") =>
     add(load, { reference: "Docker's overlay", baselines, rows, suffix });
 
@@ -51,7 +51,11 @@ export const FLOW_CACHE = defineBenchmark("flow-cache", async (open, add) => {
       ["virtual IP", vip, 1.25],
     ]);
   }
-  await compare(CONNECTIONS, [["Docker", local, 1.15]], locals, " within a node");
+  const withinNode: Row[] = [
+    ["CNI", cniLocal, 1.15],
+    ["Docker", local, 1.15],
+  ];
+  await compare(CONNECTIONS, withinNode, locals, " within a node");
   const hosts: Row[] = [
     ["CNI", betweenHosts(cniLab), 0.9],
     ["Docker", betweenHosts(dockerLab), 0.9],
@@ -109,7 +113,8 @@ async function openCni(lab: ClusterLab) {
   lab.setTasks(2, "bench", [{ name: "server", addresses: [path.address], ports }]);
   await enforcePolicies(lab, [admitWithin("dcos")]);
   await retry(() => RawFlow.open("tcp", { ...vip, port: FIRST_PORT + 1 }, PROBE_MS).finish());
-  return { cni: await waitForEdge(lab, path), vip };
+  const local = await connectContainers(lab, path.netns[0], (await attachContainer(lab, 1)).netns);
+  return { cni: await waitForEdge(lab, path), vip, cniLocal: await waitForEdge(lab, local) };
 }
 
 async function openDocker(lab: ClusterLab) {

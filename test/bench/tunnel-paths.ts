@@ -156,6 +156,8 @@ export async function removeAgents(lab: ClusterLab): Promise<void> {
   for (const host of [1, 2]) {
     await lab.signal(host, "SIGTERM");
     await lab.onHost(host, "dcos-net", "cleanup", "--cni-bin-dir", lab.path(host, "none"));
+    // The cleanup keeps this table for as long as the host forwards packets.
+    await runIn(lab.host(host), "nft 'add table ip dcos_transit; delete table ip dcos_transit'");
   }
 }
 

@@ -221,7 +221,10 @@ function findElements(
   lookup: Attributes,
   listElements: Parameters<typeof evaluateRule>[2],
 ): { readonly elements: readonly Element[]; readonly truth: Truth } | undefined {
-  const matches = ({ key }: Element): Truth => equals(registers.read(numberAt(lookup, 2), key.length), key);
+  const matches = ({ key, range }: Element): Truth => {
+    const bits = registers.read(numberAt(lookup, 2), key.length);
+    return range === undefined ? equals(bits, key) : isInRange(bits, key, range.end);
+  };
   const elements = listElements(textAt(lookup, 1))?.filter((element) => matches(element) !== false);
   return elements && { elements, truth: elements.length === 0 ? false : elements.some(matches) || undefined };
 }
@@ -247,6 +250,15 @@ function testExtension(match: Attributes, { range }: Packets): { readonly truth:
 function equals({ value, known }: Bits, constant: Uint8Array): Truth {
   if (constant.some((byte, index) => ((byte ^ (value[index] ?? 0)) & (known[index] ?? 0)) !== 0)) return false;
   return known.every((byte) => byte === 0xff) || undefined;
+}
+
+/** `end` is not part of the range. */
+function isInRange({ value, known }: Bits, first: Uint8Array, end: Uint8Array | undefined): Truth {
+  const lowest = value.map((byte, index) => byte & (known[index] ?? 0));
+  const highest = value.map((byte, index) => byte | ~(known[index] ?? 0));
+  const isBeforeEnd = (bytes: Uint8Array): boolean => end === undefined || Buffer.compare(bytes, end) < 0;
+  if (Buffer.compare(highest, first) < 0 || !isBeforeEnd(lowest)) return false;
+  return (Buffer.compare(lowest, first) >= 0 && isBeforeEnd(highest)) || undefined;
 }
 
 function invertIf(isInverted: boolean, truth: Truth): Truth {

@@ -20,11 +20,11 @@ const HOOK = { number: 1, device: 3, devices: 4 } as const;
 const DEVICE_NAME = 1;
 const RULE = { table: 1, chain: 2, expressions: 4 } as const;
 const SET = { table: 1, name: 2, flags: 3, elements: 3 } as const;
-const ELEMENT = { key: 1, data: 2, flags: 3 } as const;
+const ELEMENT = { key: 1, data: 2, flags: 3, keyEnd: 10 } as const;
 const DATA = { value: 1, verdict: 2 } as const;
 const VERDICT = { code: 1, chain: 2 } as const;
-/** NFT_SET_INTERVAL, NFT_SET_TIMEOUT and NFT_SET_EVAL. */
-const INEXACT_SET = 0x04 | 0x10 | 0x20;
+const SET_FLAG = { anonymous: 0x01, interval: 0x04, timeout: 0x10, eval: 0x20, concat: 0x80 } as const;
+const INTERVAL_END = 1;
 const NF_DROP = 0;
 const EMPTY = new Uint8Array();
 
@@ -53,6 +53,8 @@ export interface ForeignChain {
 
 export interface Element {
   readonly key: Uint8Array;
+  /** For a range that starts at `key`. `end` is the first value after it, if there is one. */
+  readonly range?: { readonly end: Uint8Array | undefined };
   readonly verdict: Verdict | undefined;
 }
 
@@ -99,7 +101,10 @@ export class ForeignRuleset implements Disposable {
     });
   }
 
-  /** Returns undefined for a set with ranges or a catch-all element, and for one that changes without a transaction. */
+  /**
+   * Returns undefined for a set that has a catch-all element or changes without a transaction. Ranges are read only from
+   * a rule's own set of single fields, because a named one can be a huge block list.
+   */
   listElements(user: ForeignChain, set: string): readonly Element[] | undefined {
     const request = (type: number) => {
       const writer = startMessage(type, familyNumber(user.family)).attributeText(SET.table, user.table);
@@ -107,21 +112,34 @@ export class ForeignRuleset implements Disposable {
     };
     return this.#sets.getOrInsertComputed(identify(user, set), () => {
       const flags = this.#socket.get(request(MESSAGE.getSet), (reply) => numberAt(messageAttributes(reply), SET.flags));
-      if (((flags ?? 0) & INEXACT_SET) !== 0) return undefined;
+      const has = (flag: number): boolean => ((flags ?? 0) & flag) !== 0;
+      if (has(SET_FLAG.timeout | SET_FLAG.eval)) return undefined;
+      if (has(SET_FLAG.interval) && (!has(SET_FLAG.anonymous) || has(SET_FLAG.concat))) return undefined;
       const elements = this.#socket
         .dump(request(MESSAGE.getElements), (reply) => listNested(messageAttributes(reply).get(SET.elements)))
-        .flat();
-      if (elements.some((element) => element.has(ELEMENT.flags))) return undefined;
-      return elements.map((element) => ({
-        key: decodeValue(element.get(ELEMENT.key)) ?? EMPTY,
-        verdict: decodeVerdict(element.get(ELEMENT.data)),
-      }));
+        .flat()
+        .map((element) => ({
+          key: decodeValue(element.get(ELEMENT.key)) ?? EMPTY,
+          verdict: decodeVerdict(element.get(ELEMENT.data)),
+          flags: element.has(ELEMENT.keyEnd) ? -1 : (numberAt(element, ELEMENT.flags) ?? 0),
+        }));
+      if (elements.some((element) => (element.flags & ~INTERVAL_END) !== 0)) return undefined;
+      return has(SET_FLAG.interval) ? joinBoundaries(elements) : elements;
     });
   }
 
   [Symbol.dispose](): void {
     this.#socket.close();
   }
+}
+
+/** The kernel stores a range as two elements. It omits the second one if the range ends with the highest value. */
+function joinBoundaries(boundaries: readonly (Element & { readonly flags: number })[]): Element[] {
+  // Where two ranges meet, the end of the first one comes first.
+  const sorted = boundaries.toSorted((a, b) => Buffer.compare(a.key, b.key) || b.flags - a.flags);
+  return sorted.flatMap(({ key, verdict, flags }, index) =>
+    flags === INTERVAL_END ? [] : { key, verdict, range: { end: sorted[index + 1]?.key } },
+  );
 }
 
 /** Returns the constant in an NFTA_DATA attribute. */
