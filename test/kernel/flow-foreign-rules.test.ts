@@ -20,7 +20,9 @@ const LINKS = `
   addPort() { ip link add $1 up master d-shop type veth peer name $1-inner address $2; ip link set $1-inner up; }
   addPort port 02:00:00:00:00:01`;
 const RANGES = ["10.240.0.0/23", "fd01:b::/79"].map(parsePrefix);
-const NETWORK = { name: "shop", ranges: RANGES.map((subnet) => ({ subnet })) };
+/** The rules must be judged for the other nodes' parts of the ranges too. */
+const SUBNETS = ["10.240.0.0/25", "fd01:b::/81"].map(parsePrefix);
+const NETWORK = { name: "shop", ranges: SUBNETS.map((subnet) => ({ subnet })) };
 const ACCEPT_OURS = "iptables -A FORWARD -o d-shop -j ACCEPT; iptables -A FORWARD -i d-shop -j ACCEPT";
 
 const inChain = (hook: string, rules: string, family = "inet", type = "filter") =>
@@ -136,7 +138,8 @@ describePeer("the obstacles to the flow cache", { programs: ["nft", "iptables", 
     prepare(kernel);
     // A bridge port starts to forward shortly after its link has come up.
     await until(() => kernel.links().every(({ bridgePort }) => bridgePort?.forwarding !== false), "the ports forward");
-    const overlay = { cluster: { vni: 1024 }, claimed: RANGES, networks: [{ ...NETWORK, ...network }] };
+    const cluster = { vni: 1024, overlays: [{ v4: { subnet: RANGES[0] }, v6: { subnet: RANGES[1] } }] };
+    const overlay = { cluster, claimed: SUBNETS, networks: [{ ...NETWORK, ...network }] };
     const found = await runSliced(
       new Surveyor(kernel, linuxFiles).survey(overlay as never, routesDirectly),
       systemClock,

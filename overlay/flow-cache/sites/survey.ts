@@ -1,4 +1,5 @@
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
+import { listRanges } from "../../../cluster/networks/ranges.ts";
 import { bridgeName } from "../../../cluster/networks/subnet.ts";
 import { CANARY_NAME } from "../../../firewall/agent-ports.ts";
 import type { Kernel, Link, Mac } from "../../../kernel/kernel.ts";
@@ -122,13 +123,14 @@ export class Surveyor {
     const present = new Set(forwarding.map(({ index }) => index));
     for (const index of this.#containerMacs.keys()) if (!present.has(index)) this.#containerMacs.delete(index);
     const transportRules = this.#kernel.enter(listTransportRules);
+    const allRanges = listRanges(overlay.cluster.overlays);
     const sites: Site[] = [];
     for (const network of overlay.networks) {
       const bridges = (["m", "d"] as const)
         .flatMap((kind) => byName.get(bridgeName(kind, network.name)) ?? [])
         .filter(({ index, up }) => up && portsOf.has(index));
       if (bridges.length === 0) continue;
-      const ranges = network.ranges.flatMap(({ subnet }) => overlay.claimed.find((each) => covers(each, subnet)) ?? []);
+      const ranges = network.ranges.flatMap(({ subnet }) => allRanges.find((each) => covers(each, subnet)) ?? []);
       const hasTransportRule = transportRules.some((selectors) =>
         ranges.some((range) => selectors.every((selector) => overlaps(selector, range))),
       );
