@@ -130,7 +130,7 @@ export function describeCacheLifecycle(lab: ClusterLab): void {
       useFlows(busy);
       await start();
       // The other agent can take ten seconds to release an idle connection.
-      for (const flow of idle) await expectEstablishedTimeout(lab, flow, byLevel([1], NODES));
+      for (const flow of idle) await expectEstablishedTimeout(lab, flow, byLevel<readonly number[]>([1], NODES));
       await expectCached([...busy, ...idle]);
     });
 
