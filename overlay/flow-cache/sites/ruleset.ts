@@ -102,8 +102,8 @@ export class ForeignRuleset implements Disposable {
   }
 
   /**
-   * Returns undefined for a set that has a catch-all element or changes without a transaction. Ranges are read only from
-   * a rule's own set of single fields, because a named one can be a huge block list.
+   * Returns undefined for a set that has a catch-all element or changes without a transaction. Ranges are read only
+   * from a rule's own set of single fields, because a named one can be a huge block list.
    */
   listElements(user: ForeignChain, set: string): readonly Element[] | undefined {
     const request = (type: number) => {
