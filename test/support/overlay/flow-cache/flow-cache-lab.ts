@@ -49,6 +49,7 @@ interface RuleOptions {
 const endpoints = LabState.setBy<Record<"client" | "stranger" | "server", LabContainer>>("startFlowCacheCluster");
 const freePorts = new LabState(() => ({ next: 10_000 }));
 const paths = new WeakMap<RawFlow, FlowPath>();
+const translatedPorts = new WeakMap<RawFlow, string>();
 
 export const getClient = (lab: ClusterLab): LabContainer => endpoints.get(lab).client;
 export const getServer = (lab: ClusterLab): LabContainer => endpoints.get(lab).server;
@@ -186,10 +187,14 @@ export function findVeth(lab: ClusterLab, { kernel, node }: LabContainer): strin
 
 /** Returns a flow's entry on a host. */
 export async function findTracked(lab: ClusterLab, flow: RawFlow, node: number): Promise<Tracked | undefined> {
-  const { family, protocol, clientPort } = flow;
-  const list = `conntrack -L -f ipv${family} -p ${protocol} --sport ${clientPort} -o id`;
   // The server's host sees the backend's port, which the tests keep equal to the virtual IP's.
-  const line = await runIn(lab.host(node), `${list} --dport ${paths.get(flow)?.port}`);
+  const list = `conntrack -L -f ipv${flow.family} -p ${flow.protocol} -o id --dport ${paths.get(flow)?.port}`;
+  const onClientHost = await runIn(lab.host(1), `${list} --sport ${flow.clientPort}`);
+  // It also sees the source port that the client's host has chosen.
+  const translated = / dport=\d+ .* dport=(\d+) /.exec(onClientHost)?.[1];
+  if (translated !== undefined) translatedPorts.set(flow, translated);
+  const sourcePort = translatedPorts.get(flow) ?? flow.clientPort;
+  const line = node === 1 ? onClientHost : await runIn(lab.host(node), `${list} --sport ${sourcePort}`);
   const [, seconds, state, backend = "", id] = /^\w+ +\d+ (\d+) ([A-Z_]+ )?.* src=(\S+) .* id=(\d+)/.exec(line) ?? [];
   return id === undefined ? undefined : { seconds: Number(seconds), state: state?.trim(), backend, id };
 }
