@@ -289,6 +289,7 @@ export function buildServiceRules(family: Family, build: (key: Key<DirectStateme
 function buildKeepSourceChain(site: Site): Chain {
   const { networks, hasIpvs } = site;
   const ranges = networks.flatMap((network) => network.ranges.map(rangeOf));
+  const isFromBridge = inSet([INPUT_LINK], BRIDGES);
   const fromIpvs = [
     [IS_ROUTED, accept],
     [is(SOURCE_TYPE, "local"), accept],
@@ -296,9 +297,9 @@ function buildKeepSourceChain(site: Site): Chain {
   ];
   const rules = [
     [...isNoTunnel(site, OUTPUT_LINK), accept],
-    // Nothing masquerades these connections, and overlay/egress.ts chooses their ports.
-    ...ranges.map((range) => [inRange(SOURCE, range), inRange(DESTINATION, range), accept]),
-    ...FAMILIES.map((family) => [inSet([INPUT_LINK], BRIDGES), translate("snat", family, SOURCE)]),
+    // Nothing masquerades these connections, and overlay/egress.ts chooses their ports. IPVS uses no input link.
+    ...ranges.map((range) => [isFromBridge, inRange(SOURCE, range), inRange(DESTINATION, range), accept]),
+    ...FAMILIES.map((family) => [isFromBridge, translate("snat", family, SOURCE)]),
     ...(hasIpvs ? fromIpvs : []),
   ];
   return hooked("keep_source", HOOKS.policyKeepSource.postrouting, rules);
