@@ -9,9 +9,6 @@ import { restAtFullLevel } from "../support/level.ts";
 import { type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
-/** The flow cache no longer looks for the links of a connection, so these reasons cannot occur. */
-const IMPOSSIBLE_SERIES = /^dcos_net_flow_cache_(?:rejections|releases)_total\{reason="(?:link|path)"\}$/;
-
 function itKeepsShapes(file: string, current: () => Shapes): void {
   for (const recording of Recording.containing(file)) {
     it(`keeps every key, type and enumerated value of release ${recording.release}`, () => {
@@ -49,8 +46,7 @@ describeLab("metric series and canary checks", function () {
     it(`keep every label value of release ${recording.release}`, () =>
       retry(async () => {
         const current = await listSeries(lab);
-        const released = recording.json<string[]>("series.json").filter((each) => !IMPOSSIBLE_SERIES.test(each));
-        expect(released.filter((each) => !current.includes(each))).to.deep.equal([]);
+        expect(recording.json<string[]>("series.json").filter((each) => !current.includes(each))).to.deep.equal([]);
       }));
   }
 });

@@ -8,6 +8,15 @@ import {
 } from "../report.ts";
 import { FLOW_CACHE } from "./state.ts";
 
+/** Earlier releases counted these reasons. Their series stay at zero, so that queries keep their results. */
+const RETIRED_SAMPLES = {
+  rejections: [
+    ["link", 0],
+    ["path", 0],
+  ],
+  releases: [["link", 0]],
+} as const;
+
 export const FLOW_CACHE_METRICS: readonly Metric[] = [
   labelled("gauge", "dcos_net_flow_cache_state", "state", "1 for the flow cache's state, otherwise 0.", ({ state }) => {
     const current = FLOW_CACHE.read(state)?.report().state ?? "off";
@@ -46,15 +55,22 @@ export const FLOW_CACHE_METRICS: readonly Metric[] = [
     "dcos_net_flow_cache_rejections_total",
     "reason",
     "Number of times that a busy connection was not added to the flow cache.",
-    ({ state }) =>
-      REJECTION_REASONS.map((reason) => [reason, FLOW_CACHE.read(state)?.totals.rejections.get(reason) ?? 0]),
+    ({ state }) => [
+      ...REJECTION_REASONS.map(
+        (reason) => [reason, FLOW_CACHE.read(state)?.totals.rejections.get(reason) ?? 0] as const,
+      ),
+      ...RETIRED_SAMPLES.rejections,
+    ],
   ),
   labelled(
     "counter",
     "dcos_net_flow_cache_releases_total",
     "reason",
     "Number of connections removed from the flow cache.",
-    ({ state }) => RELEASE_REASONS.map((reason) => [reason, FLOW_CACHE.read(state)?.totals.releases.get(reason) ?? 0]),
+    ({ state }) => [
+      ...RELEASE_REASONS.map((reason) => [reason, FLOW_CACHE.read(state)?.totals.releases.get(reason) ?? 0] as const),
+      ...RETIRED_SAMPLES.releases,
+    ],
   ),
   counter(
     "dcos_net_flow_cache_packets_total",
